@@ -105,7 +105,7 @@ impl Session {
             .div_ceil(60);
         format!(
             "Measuring {} workload(s) takes about {minutes} min, and needs an idle machine. \
-             `cargo bench workloads -- --quick` is shorter, and `cargo bench workloads/burst` runs one.",
+             `cargo bench workloads -- --quick` is shorter, and `cargo bench workloads/dependent` runs one.",
             chosen.len()
         )
     }

@@ -86,6 +86,18 @@ const NONE: Workload = Workload {
     limit: None,
 };
 
+const BURST: Workload = Workload {
+    name: "burst",
+    about: "ten times the load for six seconds; the platform grows by kalman",
+    catalog: "burst",
+    scaler: Some("kalman"),
+    arrivals: Arrivals::Catalog,
+    seconds: 12,
+    trials: 3,
+    main: Metric::P99,
+    ..NONE
+};
+
 /// All workloads of this benchmark. Each regression limit is about 30 % above the figure of commit 3864a1a on two cores: p50s of
 /// 2.04 ms and, alone, 1.29 ms without replicas, and 3.4 and 5.3 times as much with them.
 pub(crate) const WORKLOADS: &[Workload] = &[
@@ -160,29 +172,26 @@ pub(crate) const WORKLOADS: &[Workload] = &[
         limit: Some(Limit::RegressionRatio("latency-none-alone", 7.0)),
         ..NONE
     },
+    BURST,
+    // `threshold` takes a backlog that is due to busy CPUs for a lack of sets, so on few cores its latency is bimodal.
     Workload {
-        name: "burst",
-        about: "ten times the load for six seconds; the platform grows by kalman",
-        catalog: "burst",
-        // The catalog's `threshold` takes a backlog that is due to busy CPUs for a lack of sets, so its latency is bimodal.
-        scaler: Some("kalman"),
-        arrivals: Arrivals::Catalog,
-        seconds: 12,
-        trials: 3,
-        main: Metric::P99,
-        ..NONE
+        name: "burst-threshold",
+        about: "the same burst; the platform grows by threshold, as in the catalog",
+        scaler: Some("threshold"),
+        ..BURST
     },
     Workload {
         name: "burst-shared",
         about: "the same burst on a shared pool with its default slots and policy",
-        catalog: "burst",
         is_pooled: true,
-        scaler: Some("kalman"),
-        arrivals: Arrivals::Catalog,
-        seconds: 12,
-        trials: 3,
-        main: Metric::P99,
-        ..NONE
+        ..BURST
+    },
+    Workload {
+        name: "burst-shared-threshold",
+        about: "the same burst on a shared pool that grows by threshold",
+        is_pooled: true,
+        scaler: Some("threshold"),
+        ..BURST
     },
     Workload {
         name: "dependent",

@@ -69,3 +69,18 @@ fn a_trial_is_estimated_to_outlast_its_phases() {
         }
     }
 }
+
+#[test]
+fn each_burst_has_a_twin_that_differs_only_in_its_policy() {
+    let file = |name: &str| {
+        let workload = WORKLOADS.iter().find(|other| other.name == name).unwrap();
+        let text = workload.experiment(Scale::Full).unwrap();
+        text.replace(workload.about, "")
+            .replace(&format!("bench-{name}"), "")
+    };
+    for name in ["burst", "burst-shared"] {
+        let (kalman, threshold) = (file(name), file(&format!("{name}-threshold")));
+        assert_ne!(kalman, threshold);
+        assert_eq!(kalman.replace("kalman", "threshold"), threshold);
+    }
+}
