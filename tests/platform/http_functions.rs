@@ -112,6 +112,21 @@ fn time_and_randomness_differ_between_requests_but_not_between_retries() {
         send(&sandbox, "POST", "/fn/dice?other", "Idempotency-Key: k\r\n", "").status,
         409
     );
+
+    // Another API key gets neither the response nor the certificate.
+    let [ann, bob] = ["ann", "bob"].map(|key| format!("Idempotency-Key: j\r\nX-Api-Key: {key}\r\n"));
+    let response = send(&sandbox, "POST", "/fn/dice", &ann, "");
+    assert_eq!(certificate(&sandbox, &response, "").status, 200);
+    let (path, _) = response
+        .header("tally-certificate")
+        .unwrap()
+        .split_once('?')
+        .unwrap();
+    for (headers, statuses) in [(ann, [201, 200]), (bob, [409, 403])] {
+        let retry = send(&sandbox, "POST", "/fn/dice", &headers, "");
+        let by_id = send(&sandbox, "GET", &format!("{path}?certificate=true"), &headers, "");
+        assert_eq!([retry.status, by_id.status], statuses, "{headers}");
+    }
 }
 
 #[test]

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use tally_listen::ClientAddress;
 use tally_model::function::{Versions, is_function_name};
 use tally_model::http::{
-    HOP_BY_HOP_HEADERS, Headers, HttpRequest, MAX_BODY_BYTES, MAX_HEAD_BYTES, PATH_PREFIX,
+    HOP_BY_HOP_HEADERS, Headers, HttpRequest, MAX_BODY_BYTES, MAX_HEAD_BYTES, PATH_PREFIX, identity_digest,
 };
 use tally_model::{AnswerMessage, Failure, RequestId};
 use tally_roles::gateway::Response;
@@ -31,11 +31,21 @@ const SMALL_BODY_BYTES: usize = 16 << 10;
 
 pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<HttpResponse, ApiError> {
     let handle = &app.handle;
-    let id = match submit_request(handle, request).await? {
+    let (head, body) = request.into_parts();
+    let headers = forwarded_headers(&head, handle.deploy_token());
+    let respond = |answer: &AnswerMessage| {
+        with_gateway_headers(
+            answer.id,
+            &headers,
+            function_response(handle, answer).into_response(),
+        )
+    };
+    let id = match submit_request(handle, head, headers.clone(), body).await? {
         Response::Accepted { id } => id,
-        Response::Answered { answer } => return Ok(respond(handle, &answer)),
+        Response::Answered { answer } => return Ok(respond(&answer)),
         Response::Conflict { .. } | Response::OtherHeaders { .. } => {
-            let message = "this Idempotency-Key was used with another method, path, query or body";
+            let message = "this Idempotency-Key was used with another method, path, query or body, \
+                or with other headers that may identify a client, such as an API key";
             return Err(ApiError::new(StatusCode::CONFLICT, "conflict", message));
         }
         Response::Busy { retry_after } => return Err(read::busy_error(submit::BUSY_MESSAGE, retry_after)),
@@ -44,17 +54,21 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
 
     // `wait` caps the timeout at the platform's limit.
     if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
-        return Ok(respond(handle, &answer));
+        return Ok(respond(&answer));
     }
     let message =
         "no response yet; the request stays accepted, and a retry with its Idempotency-Key gets the response";
     let pending = ApiError::new(StatusCode::GATEWAY_TIMEOUT, "pending", message);
-    Ok(with_gateway_headers(id, pending.into_response()))
+    Ok(with_gateway_headers(id, &headers, pending.into_response()))
 }
 
 /// Reads the request, fixes its time and its seed, and submits it.
-async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
-    let (head, mut body) = request.into_parts();
+async fn submit_request(
+    handle: &GatewayHandle,
+    head: Parts,
+    headers: Headers,
+    mut body: Body,
+) -> Result<Response, ApiError> {
     let name = function_name(&head)?;
     let idempotency_key = input::visible_ascii_header(
         &head.headers,
@@ -75,7 +89,7 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
     let request = HttpRequest {
         method: head.method.to_string(),
         target: input::queue_safe_text(target.as_bytes()),
-        headers: forwarded_headers(&head, handle.deploy_token()),
+        headers,
         client: client.map(|client| client.0.to_string()).unwrap_or_default(),
         time: (handle.inner.now)(),
         seed: blake3::Hash::from_bytes(rand::random()).to_hex().to_string(),
@@ -161,10 +175,6 @@ fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
         .collect()
 }
 
-fn respond(handle: &GatewayHandle, answer: &AnswerMessage) -> HttpResponse {
-    with_gateway_headers(answer.id, function_response(handle, answer).into_response())
-}
-
 fn function_response(handle: &GatewayHandle, answer: &AnswerMessage) -> Result<HttpResponse, ApiError> {
     if let Err(failure) = answer.outcome.value() {
         let status = match failure {
@@ -221,9 +231,15 @@ impl AsRef<[u8]> for LargeBody {
 }
 
 /// Names the certificate, and keeps browsers from taking other content for a page or a script.
-fn with_gateway_headers(id: RequestId, mut response: HttpResponse) -> HttpResponse {
+fn with_gateway_headers(
+    id: RequestId,
+    request_headers: &Headers,
+    mut response: HttpResponse,
+) -> HttpResponse {
+    let access =
+        identity_digest(id, request_headers).map_or_else(String::new, |digest| format!("access={digest}&"));
     let headers = response.headers_mut();
-    if let Ok(path) = HeaderValue::try_from(format!("/v1/expressions/{id}?certificate=true")) {
+    if let Ok(path) = HeaderValue::try_from(format!("/v1/expressions/{id}?{access}certificate=true")) {
         headers.insert(CERTIFICATE_HEADER, path);
     }
     headers.insert(

@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use serde_json::{Value, json};
 use tally_expression::Call;
-use tally_model::http::credentials;
+use tally_model::http::{credentials, identifying_headers, identity_digest};
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::Response;
 
@@ -29,10 +29,12 @@ pub(crate) async fn read(
 ) -> Result<HttpResponse, ApiError> {
     let id = id_from_path(path)?;
     let mut wait = None;
+    let mut access = None;
     let mut with_certificate = false;
     for (name, value) in query_parameters(&uri)? {
         match (name.as_str(), value.as_str()) {
             ("wait", text) => wait = Some(input::parse_duration(text)?),
+            ("access", text) => access = blake3::Hash::from_hex(text).ok(),
             ("certificate", "true") => with_certificate = true,
             ("certificate", "false") => with_certificate = false,
             _ => return Err(unknown_parameter_error(&name, "`wait=5s` and `certificate=true`")),
@@ -45,13 +47,18 @@ pub(crate) async fn read(
     };
     let response = response.map_err(|_| gateway_unavailable(&app.handle))?;
     if with_certificate && let Response::Answered { answer } = &response {
-        check_may_see_request(answer, &headers)?;
+        check_may_see_request(answer, &headers, access)?;
     }
     to_http_response(response, with_certificate)
 }
 
 /// The certificate of an HTTP request contains its credentials, so only a client that has them already gets it.
-fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<(), ApiError> {
+/// `access`, from the response's `Tally-Certificate`, stands for all of them but `Authorization` and `Cookie`.
+fn check_may_see_request(
+    answer: &AnswerMessage,
+    headers: &HeaderMap,
+    access: Option<blake3::Hash>,
+) -> Result<(), ApiError> {
     if answer.is_discarded() {
         return Err(discarded_error());
     }
@@ -67,11 +74,17 @@ fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<
                 == blake3::hash(value.as_bytes())
         })
     };
-    if credentials(&request.headers).all(is_presented) {
-        return Ok(());
-    }
-    let message =
-        "this certificate contains its request's `Authorization` or `Cookie`; send the same ones to get it";
+    let has_access = access == identity_digest(answer.id, &request.headers)
+        || identifying_headers(&request.headers).all(is_presented);
+    let message = match (credentials(&request.headers).all(is_presented), has_access) {
+        (true, true) => return Ok(()),
+        (false, _) => {
+            "this certificate contains its request's `Authorization` or `Cookie`; send the same ones to get it"
+        }
+        (true, false) => {
+            "this certificate contains its request's headers; send the same ones, or use the URL in `Tally-Certificate`"
+        }
+    };
     Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message))
 }
 

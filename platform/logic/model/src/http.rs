@@ -3,9 +3,12 @@
 //! A request is the operand of its job. A response is too large for the protocols, so replicas vote on its digest, and its
 //! bytes travel beside the certificate.
 
+mod identity;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{Instant, Outcome};
+pub use identity::{credentials, identifying_headers, identity_digest};
 
 /// What precedes a function's name in its URL.
 pub const PATH_PREFIX: &str = "/fn/";
@@ -77,13 +80,6 @@ impl HttpRequest {
             body,
         }
     }
-}
-
-/// The headers that say who sent a request.
-pub fn credentials(headers: &Headers) -> impl Iterator<Item = &(String, String)> {
-    headers
-        .iter()
-        .filter(|(name, _)| matches!(name.as_str(), "authorization" | "cookie"))
 }
 
 /// What a function answered.

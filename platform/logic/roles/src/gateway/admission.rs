@@ -18,7 +18,8 @@ use tally_model::{
 use super::interface::{CallId, GatewayCommand, Response, Submission};
 use super::ledger::{Ledger, Pending, PendingCall, RETRY_AFTER, backoff, respond_all};
 use super::naming::{
-    RequestRecord, answer_key, body_digest, default_work_key, request_id, request_key, text_digest,
+    RequestRecord, answer_key, body_digest, default_work_key, is_same_client, request_id, request_key,
+    text_digest,
 };
 use crate::port::{PortCommand, PortError};
 
@@ -102,7 +103,9 @@ impl Admission {
         let call = submission.call;
 
         if let Some(admitting) = self.admitting.get_mut(&id) {
-            if admitting.digest == digest {
+            if admitting.digest == digest
+                && is_same_client(id, admitting.message.http.as_deref(), submission.http.as_deref())
+            {
                 admitting.calls.push(call);
             } else {
                 let same_expression = admitting.message.expression == submission.expression;
@@ -499,7 +502,9 @@ impl Admission {
             let response = ledger.count_error_as_unavailable(&error);
             return self.respond_and_remove(id, &response, out);
         };
-        if record.digest != admitting.digest {
+        if record.digest != admitting.digest
+            || !is_same_client(id, record.http.as_ref(), admitting.message.http.as_deref())
+        {
             let same_expression = record.text == Some(text_digest(&admitting.message.expression));
             return self.respond_and_remove(id, &key_conflict(id, same_expression), out);
         }

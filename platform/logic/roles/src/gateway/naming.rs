@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::function::Versions;
-use tally_model::http::{HttpRequest, credentials};
+use tally_model::http::{HttpRequest, credentials, identity_digest};
 use tally_model::{Instant, RequestId};
 
 use super::interface::Submission;
@@ -39,7 +39,8 @@ pub(crate) struct RequestRecord {
 
 /// The id of a submission: the first 128 bits of BLAKE3 (key derivation mode) over its key, or its entropy.
 ///
-/// The key of an HTTP request counts only for one function and one user, so nobody gets the response to another's request.
+/// The key of an HTTP request counts only for one function and one user. Users that differ only in other headers than
+/// the standard credentials get the same id, and [`is_same_client`] tells them apart.
 pub(crate) fn request_id(submission: &Submission) -> RequestId {
     let key = match &submission.key {
         Some(key) if !mutant::is(Mutant::IgnoreKey) => key,
@@ -59,6 +60,16 @@ pub(crate) fn request_id(submission: &Submission) -> RequestId {
     let mut id_bytes = [0; 16];
     id_bytes.copy_from_slice(&hash[..16]);
     RequestId(u128::from_be_bytes(id_bytes))
+}
+
+/// Whether a retry may get the response to the `first` attempt. Requests that are not for HTTP functions have no client.
+pub(crate) fn is_same_client(
+    id: RequestId,
+    first: Option<&HttpRequest>,
+    retry: Option<&HttpRequest>,
+) -> bool {
+    let identity = |request: &HttpRequest| identity_digest(id, &request.headers);
+    first.and_then(identity) == retry.and_then(identity)
 }
 
 /// BLAKE3 over all fields that affect execution, each with its length; 64 hexadecimal digits. The headers of an HTTP

@@ -1,9 +1,11 @@
 //! From a submission to 202.
 
-use tally_model::{Failure, Limits, RequestId};
+use tally_model::function::Version;
+use tally_model::http::HttpRequest;
+use tally_model::{Failure, Instant, Limits, RequestId};
 
 use super::fake::World;
-use crate::gateway::Response;
+use crate::gateway::{GatewayEvent, Response, Submission};
 use crate::port::PortCommand;
 
 fn is_put(command: &PortCommand) -> bool {
@@ -258,4 +260,56 @@ fn messages_are_sent_in_batches() {
     assert_eq!(world.inbound.len(), 500);
     let sends = world.commands.iter().filter(|c| is_send(c)).count();
     assert!(sends <= 16 + 3, "{sends} sends for 500 messages");
+}
+
+fn submit_http(world: &mut World, call: u64, headers: &[(&str, &str)]) {
+    let request = HttpRequest {
+        method: "POST".into(),
+        target: "/fn/orders".into(),
+        headers: headers
+            .iter()
+            .map(|&(name, value)| (name.into(), value.into()))
+            .collect(),
+        client: String::new(),
+        time: Instant::ZERO,
+        seed: String::new(),
+        body: Vec::new(),
+    };
+    world.event(GatewayEvent::Submit(Submission {
+        call,
+        expression: "orders()".into(),
+        key: Some("k".into()),
+        tag: None,
+        work_key: None,
+        entropy: 0,
+        functions: [("orders".into(), Version([1; 32]))].into(),
+        http: Some(Box::new(request)),
+    }));
+}
+
+/// Whatever its header is called: while the first attempt is being accepted, and once only its record is left.
+#[test]
+fn a_key_gives_no_client_the_request_of_another() {
+    let shop = ("x-shop", "7");
+    for name in ["x-api-key", "apikey", "x-forwarded-user", "kunde"] {
+        for is_restarted in [false, true] {
+            let mut world = World::new(Limits::default());
+            world.broken = is_send;
+            submit_http(&mut world, 1, &[(name, "ann"), shop, ("x-request-id", "1")]);
+            world.broken = |_| false;
+            if is_restarted {
+                world.restart(Limits::default());
+            }
+            submit_http(&mut world, 2, &[(name, "bob"), shop]);
+            submit_http(&mut world, 3, &[shop]);
+            submit_http(&mut world, 4, &[]);
+            submit_http(&mut world, 5, &[shop, (name, "ann"), ("x-retry-count", "1")]);
+            world.advance(std::time::Duration::from_secs(5));
+
+            let id = world.accepted(5);
+            for call in 2..=4 {
+                assert_eq!(world.response(call), &Response::OtherHeaders { id }, "{name}");
+            }
+        }
+    }
 }
