@@ -50,3 +50,12 @@ fn uses_stores(pod: &Value) -> bool {
     let mut sources = containers.flat_map(|container| container["envFrom"].as_array().into_iter().flatten());
     sources.any(|source| source["configMapRef"]["name"] == "tally-services")
 }
+
+/// The tear-down deletes the queues that the policy names, and an account may have others with the same prefix.
+#[test]
+fn the_policy_names_exactly_the_queues_of_the_platform() {
+    let policy: Value = serde_json::from_str(include_str!("../../../deploy/eks/sqs-policy.json")).unwrap();
+    let queues = tally_model::QueueName::ALL
+        .map(|queue| format!("arn:aws:sqs:eu-central-1:111122223333:tally-{queue}"));
+    assert_eq!(policy["Statement"][0]["Resource"], serde_json::json!(queues));
+}

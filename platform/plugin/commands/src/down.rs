@@ -85,6 +85,8 @@ fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> 
             "`tally up` continues with {}, and `tally down` removes it",
             state.data.display()
         ));
+    } else {
+        output.note("its functions and answers are deleted, as always without --keep-data");
     }
     output.document(&json!({ "stopped": true, "left_over_projects": leftover_projects }));
     Exit::Pass

@@ -75,12 +75,15 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
             output.document(
                 &json!({ "http": platform.gateway(), "context": target.context, "cluster": platform.id() }),
             );
-            output.note(&format!("stop it with: tally down --target {}", args.target));
+            output.note(&format!(
+                "stop it and delete its data with: tally down --target {}",
+                args.target
+            ));
             Exit::Pass
         }
         Err(problem) => {
             let help = format!(
-                "`tally down --target {}` removes what was made; `kubectl --context {} get pods -A` shows it",
+                "`tally down --target {}` deletes the platform with its functions and answers; `kubectl --context {} get pods -A` shows it",
                 args.target, target.context
             );
             output.error(&problem, Some(&help));

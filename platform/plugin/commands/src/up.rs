@@ -23,7 +23,7 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
         Ok(Some(state)) if is_alive(state.supervisor) => {
             output.error(
                 &format!("a platform runs already at http://{}", state.http),
-                Some("`tally down` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it"),
+                Some("`tally down --keep-data` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it"),
             );
             return Exit::BadInput;
         }
@@ -69,7 +69,9 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
                 || "tally calc '((3+5)*(4/2))'".to_owned(),
                 |file| format!("tally run --attach {}", file.display()),
             );
-            output.note(&format!("next: {next_command}    stop it with: tally down"));
+            output.note(&format!(
+                "next: {next_command}    stop it and delete its data with: tally down"
+            ));
             Exit::Pass
         }
         Err(StartError { exit, problem, help }) => {
@@ -121,11 +123,13 @@ fn check_port_free(http: SocketAddr) -> Result<(), StartError> {
 /// Starts the platform and waits until it responds. If it does not, or if the state file cannot be written, it is stopped;
 /// its files stay, with the requests accepted before.
 fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result<State, StartError> {
-    let start_error = |exit: Exit, problem: String| StartError {
+    let start_error = |exit: Exit, problem: String| {
+        StartError {
         exit,
         problem,
-        help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down` removes its files"
+        help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down` deletes its functions and answers"
             .to_owned(),
+    }
     };
 
     let platform = Platform::start(options).map_err(|error| match &error {
@@ -177,7 +181,7 @@ fn settings_mismatch_help(made: Option<MadeWith>) -> String {
         )
     });
     format!(
-        "{}`tally down` removes it with what it accepted; TALLY_STATE_DIR names another place",
+        "{}`tally down` removes it with its functions and answers; TALLY_STATE_DIR names another place",
         restart_hint.unwrap_or_default()
     )
 }
