@@ -160,6 +160,12 @@ fn a_platform_lives_from_up_to_down() {
         settings["platform"]["pools"], "shared",
         "it is recorded as it ran"
     );
+    assert_eq!(settings["platform"]["scaler"], "threshold", "as it was stated");
+    let status = sandbox.tally(&["status", "--json"]).expect(0).json();
+    assert_eq!(
+        status["platform"]["config"]["scaler"], "kalman",
+        "only for the run"
+    );
     assert!(is_left_alone(), "by a run that attaches: {:?}", sandbox.members());
 
     assert!(
@@ -170,11 +176,19 @@ fn a_platform_lives_from_up_to_down() {
             .contains("would stop")
     );
     assert!(is_left_alone(), "by a dry run: {:?}", sandbox.members());
-    sandbox.tally(&["down"]).expect(0);
+    let state = std::fs::read_to_string(sandbox.path("state/platform.json")).unwrap();
+    assert!(sandbox.tally(&["down"]).expect(0).err.contains("deleted"));
     sandbox.is_deserted();
     assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
     assert!(sandbox.tally(&["status"]).expect(0).out.contains("nothing runs"));
     assert!(sandbox.tally(&["down"]).expect(0).out.contains("nothing runs"));
+
+    // A crash leaves the state file behind. The first advice then keeps the data.
+    sandbox.write("state/platform.json", &state);
+    let advice = sandbox.tally(&["status"]).err;
+    let (first, _) = advice.split_once("`tally down` deletes").unwrap();
+    assert!(first.contains("`tally up`"), "{advice}");
+    std::fs::remove_file(sandbox.path("state/platform.json")).unwrap();
 }
 
 #[test]

@@ -78,7 +78,7 @@ impl Launcher for Platform {
             touches.push(Touch::new(
                 Access::Load,
                 "the platform of `tally up`",
-                "it gets the load and the faults, and keeps any functions of the file",
+                "it gets the load, the faults and meanwhile the `scaler`, and keeps any functions of the file",
             ));
         }
         let Some((cluster, arm)) = &self.cluster else {

@@ -13,7 +13,7 @@ use tally_platform_config::PlatformPlan;
 use tally_platform_history::{Oracle, PlatformWriter as _};
 use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
-use crate::attached::attached;
+use crate::attached::{PolicySwitch, attached};
 use crate::deploy::{Arm, ClusterTarget, start};
 use crate::functions::Functions;
 use crate::load::PlatformLoad;
@@ -40,6 +40,7 @@ impl Target for Platform {
         let oracle = functions.oracle(trial)?;
 
         let config = trial.experiment.platform();
+        let mut policy_switch = None;
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
                 let started = start(target, config.clone(), *arm, trial);
@@ -52,7 +53,17 @@ impl Target for Platform {
                 let platform = started.map_err(TrialError::Setup)?;
                 (Box::new(Cluster(platform.clone())), Some(Box::new(platform)))
             }
-            None if self.attach => (Box::new(Local(attached(config)?)), None),
+            None if self.attach => {
+                let state = attached(config)?;
+                policy_switch = PolicySwitch::begin(&state, config).map_err(TrialError::Setup)?;
+                if policy_switch.is_some() {
+                    trial.step(&format!(
+                        "the platform scales by `{}` until this trial ends",
+                        config.scaler
+                    ));
+                }
+                (Box::new(Local(state)), None)
+            }
             None => {
                 let (world, owned) = start_locally(trial)?;
                 (Box::new(world), Some(Box::new(owned)))
@@ -67,6 +78,7 @@ impl Target for Platform {
             trial,
             world,
             oracle,
+            policy_switch,
         });
 
         if let Err(problem) = functions.deploy(running.world.as_ref()) {
@@ -116,6 +128,7 @@ struct RunningPlatform<'a> {
     sampler: Mutex<Sampler<'a>>,
     /// The handle that stops the platform; `None` if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
+    policy_switch: Option<PolicySwitch>,
     /// Whether the platform's processes descend from this process.
     is_descendant: bool,
     cluster: Option<&'a (ClusterTarget, Arm)>,
@@ -159,6 +172,10 @@ impl Deployment for RunningPlatform<'_> {
 
     fn stop(self: Box<Self>) -> Result<(), String> {
         drop((self.sampler, self.world));
+        // The lease is gone either way, so a platform that does not confirm it has nothing left to clean up.
+        if let Some(Err(problem)) = self.policy_switch.map(PolicySwitch::end) {
+            self.trial.event(&problem);
+        }
         let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
         let stopped = started.map_or(Ok(()), StartedPlatform::stop);
         let released = self
