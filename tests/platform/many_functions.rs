@@ -183,3 +183,46 @@ fn rare_functions_keep_their_share_and_too_many_are_added_up() {
     assert_eq!(loads(import(&[&trace(500)], &["--scale", "0.1"])), 50);
     assert!(import(&[&trace(501)], &[]).contains("counts = [501]"));
 }
+
+/// Ten calls a second of 100 ms and ten of 300 ms keep four slots busy.
+#[test]
+fn policies_are_scored_on_the_functions_of_an_imported_trace() {
+    let sandbox = Sandbox::new();
+    sandbox.write("calls.csv", "HashApp,HashFunction,1\na,brief,100\nb,slow,100\n");
+    let durations = "HashApp,HashFunction,Average,percentile_Average_25,percentile_Average_75\n\
+        a,brief,100,100,100\nb,slow,300,300,300\n";
+    sandbox.write("times.csv", durations);
+    sandbox
+        .tally(&[
+            "import",
+            "calls.csv",
+            "times.csv",
+            "--bucket",
+            "10",
+            "--out",
+            "t.toml",
+        ])
+        .expect(0);
+    let sim = |flags: &str| {
+        let line = format!("sim t.toml --json --set platform.protocol=none --policies {flags}");
+        sandbox.tally(&line.split(' ').collect::<Vec<_>>())
+    };
+    let violations = |flags: &str| -> Vec<f64> {
+        let document = sim(flags).expect(0).json();
+        let arms = document["comparison"]["cases"][0]["arms"]
+            .as_array()
+            .unwrap()
+            .iter();
+        arms.map(|arm| arm["runs"][0]["scores"]["violations"].as_f64().unwrap())
+            .collect()
+    };
+
+    assert_eq!(violations("fixed-2,static-optimum,all")[..2], [100.0, 0.0]);
+    assert_eq!(violations("fixed-2 --set platform.slots=8"), [0.0]);
+    assert!(
+        sim("all --set platform.slots=8")
+            .expect(2)
+            .err
+            .contains("as one slot")
+    );
+}

@@ -18,6 +18,7 @@ pub(crate) fn scores(run: &Run) -> Scores {
         window: WINDOW,
         overhead: 0,
         max_sets: Trace::MAX_SETS,
+        slots: 1,
     };
     Scores::of(&run.course, &criteria)
 }

@@ -168,6 +168,7 @@ impl Trace {
         config.scaling.forecast = Some(Forecast {
             bucket,
             arrivals,
+            shared: None,
             drift: self
                 .drift
                 .map(|(from, factor)| (Duration::from_secs_f64(from), factor)),

@@ -173,6 +173,16 @@ pub struct Work {
     pub processor: u8,
 }
 
+impl Work {
+    /// The squared coefficient of variation. Both random distributions have a standard deviation equal to their mean.
+    pub const fn variation(&self) -> f64 {
+        match self.distribution {
+            WorkDistribution::Fixed => 0.0,
+            WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
+        }
+    }
+}
+
 /// All intervals and timeouts of the platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
@@ -315,9 +325,9 @@ impl PlatformConfig {
             Scaler::HpaCpu80 | Scaler::HpaCpu50 | Scaler::Dc2Ps => true,
             _ => policy.uses_forecast(),
         };
-        if self.pools != Pools::PerOperation && policy.uses_forecast() {
+        if self.pools == Pools::PerFunction && policy.uses_forecast() {
             Some(format!(
-                "`{policy}` plans for each operation, and `pools` is \"{}\"",
+                "`{policy}` plans for each operation or for a shared pool, and `pools` is \"{}\"",
                 self.pools
             ))
         } else if self.slots > 1 && assumes_one_slot {
@@ -404,6 +414,19 @@ impl PlatformConfig {
     /// The planned load of one layer.
     pub fn load_forecast(&self, layer: Layer) -> LoadForecast {
         let forecast = self.scaling.forecast.as_ref();
+        if let Some(forecast) = forecast
+            && let Some(shared) = &forecast.shared
+        {
+            return LoadForecast {
+                arrivals: shared.arrivals.clone(),
+                bucket: forecast.bucket,
+                drift: forecast.drift,
+                service: Some(ServiceTime {
+                    mean: shared.mean,
+                    variation: shared.variation,
+                }),
+            };
+        }
         LoadForecast {
             arrivals: forecast
                 .and_then(|forecast| forecast.arrivals.get(layer.index()).cloned())
@@ -415,11 +438,7 @@ impl PlatformConfig {
                 .and_then(|operation| self.work_of(operation))
                 .map(|work| ServiceTime {
                     mean: work.mean,
-                    // Both random distributions have a standard deviation equal to their mean.
-                    variation: match work.distribution {
-                        WorkDistribution::Fixed => 0.0,
-                        WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
-                    },
+                    variation: work.variation(),
                 }),
         }
     }

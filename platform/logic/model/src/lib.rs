@@ -44,7 +44,7 @@ pub use port::{
     Versioned,
 };
 pub use queue::QueueName;
-pub use scaling::{Drift, Forecast, Scaling, sync_phase};
+pub use scaling::{Drift, Forecast, Scaling, SharedForecast, sync_phase};
 pub use set::{Member, MemberRole, PublicKeys, SetRecord, SetState};
 pub use tally_base::{Diagnostic, Instant, Span, nanos};
 pub use tally_scaling::{Bounds, HpaMetric, HpaRules, HpaVersion, Scaler};

@@ -39,6 +39,20 @@ pub struct Forecast {
     /// From when on service times are drifted, and by what factor.
     #[serde(default)]
     pub drift: Option<(Duration, f64)>,
+    /// With a shared pool, its load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared: Option<SharedForecast>,
+}
+
+/// The load that the plan will bring to a shared pool, whose tasks differ in their service times.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SharedForecast {
+    /// The work of each bucket, in tasks of the mean service time.
+    pub arrivals: Vec<u32>,
+    /// The mean service time of all tasks.
+    pub mean: Duration,
+    /// Its squared coefficient of variation.
+    pub variation: f64,
 }
 
 /// Settings of scaling policies, apart from bounds and threshold.

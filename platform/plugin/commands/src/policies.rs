@@ -9,12 +9,14 @@ use std::time::Instant;
 
 use serde_json::json;
 use tally_config::{Experiment, Plan};
+use tally_core::Silent;
 use tally_history::write_documents;
 use tally_model::{PlatformConfig, Pools, Scaler};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_reports::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
+use tally_platform_target::Functions;
 use tally_simulated::Costs;
 
 use crate::simulate::{PolicyResult, Scenario, run_parallel};
@@ -63,19 +65,13 @@ pub(super) struct SimulationOptions {
 
 /// Runs every policy on every case and writes the comparison.
 pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
-    let mut platforms = plan
-        .cases
-        .iter()
-        .flat_map(|case| &case.experiments)
-        .map(PlatformExperiment::platform);
-    if platforms.any(|platform| platform.pools != Pools::PerOperation || platform.slots > 1) {
-        output.error(
-            "policies are scored on a layer for each operation, whose sets have one slot",
-            Some(
-                "leave `pools` and `slots` out, and import a trace with --function '*'; \
-                 or compare policies with `tally run FILE --target sim --against POLICY`",
-            ),
-        );
+    let mut experiments = plan.cases.iter().flat_map(|case| &case.experiments);
+    let refusal = experiments.find_map(|experiment| {
+        let mut policies = plan.policies.iter();
+        policies.find_map(|policy| experiment.platform().why_unsupported(*policy))
+    });
+    if let Some(problem) = refusal {
+        output.error(&problem, Some("leave out that policy, or `pools` and `slots`"));
         return Exit::BadInput;
     }
 
@@ -190,11 +186,13 @@ fn simulate_case(
     progress: &mut Progress,
     label: &str,
 ) -> Result<(PolicyCase, ResourceUsage), (Exit, String)> {
-    let scenarios: Vec<Scenario> = case
-        .experiments
-        .iter()
-        .map(|experiment| Scenario::new(Plan::expand(experiment, tally_platform_config::format())))
-        .collect();
+    let scenario = |experiment: &Experiment| {
+        let oracle = Functions::of(experiment)?.oracle(&Silent(|| 0, || interrupt.is_set()));
+        let plan = Plan::expand(experiment, tally_platform_config::format());
+        Ok(Scenario::new(plan, oracle.map_err(|error| error.to_string())?))
+    };
+    let scenarios: Result<Vec<Scenario>, String> = case.experiments.iter().map(scenario).collect();
+    let scenarios = scenarios.map_err(|problem| (Exit::BadInput, problem))?;
     let seed_count = scenarios.len();
     let total = policies.len() * seed_count;
 
@@ -288,8 +286,12 @@ fn describe_setting(experiment: &Experiment) -> String {
     let platform = experiment.platform();
     let start = platform.scaling.start_delay;
     let start = start.map_or_else(String::new, |delay| format!(", sets take {delay:?} to start"));
+    let pools = match (platform.pools, platform.slots) {
+        (Pools::PerOperation, 1) => String::new(),
+        (pools, slots) => format!(" (pools = {pools}, slots = {slots})"),
+    };
     format!(
-        "Objective {:?} for 95 % of the tasks of each 5 s, {} to {} sets per layer{start}",
+        "Objective {:?} for 95 % of the tasks of each 5 s, {} to {} sets per layer{pools}{start}",
         platform.scaling.objective, platform.bounds.min, platform.bounds.max
     )
 }

@@ -20,7 +20,7 @@ use crate::sweep::PolicyChoice;
 use crate::unsupported;
 use tally_commands::Global;
 use tally_commands::load;
-use tally_commands::run::{parse_overrides, run_all};
+use tally_commands::run::{parse_overrides, run_all, states_key};
 use tally_output::{Exit, Output};
 use tally_platform_target::Location;
 use tally_runner::run::{Settings, set_flags};
@@ -137,11 +137,14 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         return exit;
     }
 
-    let experiments_of =
-        |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, experiment)| experiment.clone()).collect();
     let cases: Vec<_> = loaded_by_point
         .iter()
-        .map(|(point, loaded)| (*point, experiments_of(loaded)))
+        .map(|(point, loaded)| {
+            (
+                *point,
+                for_scoring(loaded, &[overrides.as_slice(), point.as_slice()].concat()),
+            )
+        })
         .collect();
     match policy_choice.plan(&cases, args, output) {
         Err(exit) => return exit,
@@ -176,6 +179,19 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     }
     let fail_fast = false;
     run_all(&experiments, &settings, fail_fast, None, output)
+}
+
+/// The experiments as a comparison of policies runs them. A set has one slot unless `slots` is stated, because several
+/// policies, the reference bounds among them, cannot size larger ones.
+fn for_scoring(loaded: &[(String, Experiment)], overrides: &[(String, String)]) -> Vec<Experiment> {
+    let adapt = |(text, experiment): &(String, Experiment)| {
+        let mut experiment = experiment.clone();
+        if experiment.platform().slots > 1 && !states_key(text, overrides, "platform", "slots") {
+            experiment.edit_platform(|platform| platform.slots = 1);
+        }
+        experiment
+    };
+    loaded.iter().map(adapt).collect()
 }
 
 fn cores() -> usize {

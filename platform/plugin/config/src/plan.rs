@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use tally_base::nanos;
 use tally_config::{ClosedLoad, Experiment, Load, Payload, Plan};
-use tally_expression::Dag;
-use tally_model::{Dispatch, Drift, Forecast, Operation, PlatformConfig};
+use tally_expression::{Dag, Operand};
+use tally_model::{Dispatch, Drift, Forecast, Operation, PlatformConfig, Pools, SharedForecast};
 use tally_workloads::Stream;
 
 use crate::experiment::PlatformExperiment;
@@ -66,12 +66,17 @@ impl PlatformPlan for Plan {
         let bucket_ns = FORECAST_BUCKET.as_nanos() as u64;
         let bucket_count = usize::try_from(self.measure_end().div_ceil(bucket_ns)).unwrap_or(0);
         let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; bucket_count]);
+        let mut shared = (platform.pools == Pools::Shared).then(|| SharedLoad::new(bucket_count));
         for request in self.schedule.iter() {
             let Ok(expression) = tally_expression::parse_with_calls(request.payload) else {
                 continue;
             };
             let bucket_index = usize::try_from(request.due / bucket_ns).unwrap_or(usize::MAX);
-            for (layer, tasks) in tasks_of(&expression.dag(), platform) {
+            let dag = expression.dag();
+            if let Some(shared) = &mut shared {
+                shared.add(bucket_index, &dag, platform);
+            }
+            for (layer, tasks) in tasks_of(&dag, platform) {
                 // Function calls have no row in the forecast, and times after the measure phase no bucket.
                 if let Some(count) = arrivals
                     .get_mut(layer.index())
@@ -83,11 +88,70 @@ impl PlatformPlan for Plan {
         }
         Forecast {
             bucket: FORECAST_BUCKET,
+            shared: shared.map(SharedLoad::into_forecast),
             arrivals: arrivals.map(|counts| counts.into_iter().map(|count| count.round() as u32).collect()),
             drift: platform
                 .scaling
                 .drift
                 .map(|drift| (self.phases.warmup.saturating_add(drift.at), drift.factor)),
+        }
+    }
+}
+
+/// Sums of the expected service times of a shared pool's tasks, in seconds.
+struct SharedLoad {
+    work_by_bucket: Vec<f64>,
+    tasks: f64,
+    squares: f64,
+}
+
+impl SharedLoad {
+    /// What a task without a service time counts for, so that its bucket is not taken for an empty one.
+    const MIN_SECONDS: f64 = 1e-5;
+
+    fn new(bucket_count: usize) -> Self {
+        Self {
+            work_by_bucket: vec![0.0; bucket_count],
+            tasks: 0.0,
+            squares: 0.0,
+        }
+    }
+
+    fn add(&mut self, bucket: usize, dag: &Dag, platform: &PlatformConfig) {
+        let Some(bucket_work) = self.work_by_bucket.get_mut(bucket) else {
+            return;
+        };
+        let operations_per_task = if platform.dispatch == Dispatch::Whole {
+            usize::MAX
+        } else {
+            1
+        };
+        for operations in dag.tasks.chunks(operations_per_task) {
+            let service_times = operations
+                .iter()
+                .filter_map(|task| match (task.operation, &task.left) {
+                    (Operation::Call, Operand::Literal(name)) => platform.functions.get(name).copied(),
+                    (operation, _) => platform.work_of(operation),
+                });
+            let (mut mean, mut variance) = (0.0, 0.0);
+            for work in service_times {
+                mean += work.mean.as_secs_f64();
+                variance += work.mean.as_secs_f64().powi(2) * work.variation();
+            }
+            *bucket_work += Self::MIN_SECONDS.max(mean);
+            self.squares += mean * mean + variance;
+            self.tasks += 1.0;
+        }
+    }
+
+    fn into_forecast(self) -> SharedForecast {
+        let tasks = self.tasks.max(1.0);
+        let mean = (self.work_by_bucket.iter().sum::<f64>() / tasks).max(Self::MIN_SECONDS);
+        let in_mean_tasks = |work: f64| ((work / mean).round() as u32).max(u32::from(work > 0.0));
+        SharedForecast {
+            arrivals: self.work_by_bucket.into_iter().map(in_mean_tasks).collect(),
+            mean: Duration::from_secs_f64(mean),
+            variation: (self.squares / tasks / (mean * mean) - 1.0).max(0.0),
         }
     }
 }

@@ -48,7 +48,7 @@ fn settings_that_would_be_ignored_or_misread_are_refused() {
         ("pools = 'shared'\npreset = 'report'", "polls a queue"),
         ("pools = 'shared'\nspares = 1", "warm spare"),
         (
-            "pools = 'shared'\nscaler = 'clairvoyant'",
+            "pools = 'per-function'\nfunctions.f.mean = '1s'\nscaler = 'clairvoyant'",
             "plans for each operation",
         ),
         ("slots = 2\nshadows = ['dc2-ps']", "as one slot"),

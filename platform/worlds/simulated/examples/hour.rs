@@ -49,6 +49,7 @@ fn forecast(arrivals: &[Duration], seconds: u64) -> Forecast {
         bucket: BUCKET,
         arrivals: counts,
         drift: None,
+        shared: None,
     }
 }
 

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use tally_base::nanos;
 use tally_config::Plan;
 use tally_history::{InvalidReason, TrialValidity};
-use tally_model::{CertifiedTask, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite};
+use tally_model::{ByLayer, CertifiedTask, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite};
+use tally_platform_history::Oracle;
 use tally_platform_history::elasticity::{Criteria, LayerTrace, Scores, ServedTask, StepCurve};
-use tally_platform_history::reference::evaluate;
 use tally_platform_target::{DrainDeadline, DrainEnd, PendingWork};
 use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
@@ -35,6 +35,7 @@ pub(crate) struct Scenario {
     plan: Arc<Plan>,
     /// The outcome of each request in the plan's schedule, by request number.
     expected: Vec<Outcome>,
+    oracle: Oracle,
 }
 
 /// The result of running one policy.
@@ -67,12 +68,16 @@ pub(crate) struct PolicyResult {
 }
 
 impl Scenario {
-    /// Evaluates every request of the plan with the checker's own evaluator.
-    pub(crate) fn new(plan: Plan) -> Self {
-        let expected = plan.schedule.iter().map(|planned| evaluate(planned.payload));
+    /// Evaluates every request of the plan as the checker does.
+    pub(crate) fn new(plan: Plan, oracle: Oracle) -> Self {
+        let expected = plan
+            .schedule
+            .iter()
+            .map(|planned| oracle.evaluate(planned.payload));
         Self {
             expected: expected.collect(),
             plan: Arc::new(plan),
+            oracle,
         }
     }
 
@@ -145,8 +150,7 @@ struct ArmSamples<'a> {
     scenario: &'a Scenario,
     platform: &'a PlatformConfig,
     trial_start: TrialStart,
-    /// The served tasks of each arithmetic operation.
-    tasks: [Vec<ServedTask>; 4],
+    tasks: ByLayer<Vec<ServedTask>>,
     observations: Vec<Observation>,
     unanswered: u64,
     /// The unanswered requests that the platform still knows.
@@ -164,7 +168,7 @@ impl<'a> ArmSamples<'a> {
             scenario,
             platform,
             trial_start,
-            tasks: Default::default(),
+            tasks: ByLayer::default(),
             observations: Vec::new(),
             unanswered: 0,
             pending: 0,
@@ -205,7 +209,7 @@ impl<'a> ArmSamples<'a> {
             .and_then(|n| self.scenario.expected.get(n));
         let is_correct = match precomputed {
             Some(expected) => *expected == answer.outcome,
-            None => evaluate(&request.expression) == answer.outcome,
+            None => self.scenario.oracle.evaluate(&request.expression) == answer.outcome,
         };
         // Requests that ended with other errors (too late, too busy) have no answer, but are not wrong.
         match &answer.outcome {
@@ -225,7 +229,7 @@ impl<'a> ArmSamples<'a> {
 
     fn record_task(&mut self, task: &CertifiedTask, work_key: u64) {
         let duration = service_time(self.platform, &task.job, work_key);
-        self.tasks[task.job.operation.index()].push(ServedTask {
+        self.tasks[self.platform.layer_of_job(&task.job)].push(ServedTask {
             ready_at: self.trial_start.nanos_until(task.ready),
             service_time: duration.map_or(0, nanos),
             response_time: nanos(task.done.since(task.ready)),
@@ -238,6 +242,7 @@ impl<'a> ArmSamples<'a> {
             window: nanos(OBJECTIVE_WINDOW),
             overhead: nanos(TASK_OVERHEAD),
             max_sets: self.platform.bounds.max,
+            slots: self.platform.slots,
         };
         let layers = self.take_layer_traces();
         let demands: Vec<StepCurve> = layers.iter().map(|layer| layer.demand(&criteria)).collect();
@@ -267,8 +272,8 @@ impl<'a> ArmSamples<'a> {
     fn take_layer_traces(&mut self) -> Vec<LayerTrace> {
         let plan = &self.scenario.plan;
         let mut layers = Vec::new();
-        for layer in Layer::OPERATORS {
-            let mut tasks = std::mem::take(&mut self.tasks[layer.index()]);
+        for layer in self.platform.layers() {
+            let mut tasks = std::mem::take(&mut self.tasks[layer]);
             if tasks.is_empty() {
                 continue;
             }

@@ -1,6 +1,6 @@
 //! Computes how much capacity a load needed over time, and how often the latency objective was missed.
 //!
-//! Capacity is counted in sets: a set is a worker with its replicas, and here serves one task at a time. Time is
+//! Capacity is counted in sets: a set is a worker with its replicas, and serves one task in each slot. Time is
 //! divided into windows of equal length. All times are nanoseconds.
 
 use std::cmp::Reverse;
@@ -45,11 +45,12 @@ pub fn needed_sets(
     objective: u64,
     overhead: u64,
     max_sets: u32,
+    slots_per_set: u32,
 ) -> StepCurve {
     // The start of each window, and the fewest sets found to be enough for it.
     let mut needed: Vec<(u64, f64)> = Vec::new();
     for sets in 1..=max_sets {
-        let served = simulate_queue(tasks, sets, overhead);
+        let served = simulate_queue(tasks, sets.saturating_mul(slots_per_set), overhead);
         let late = judge_windows(served.into_iter(), window, objective);
         // Every round has the same windows, so the first one lists them, each starting at the cap.
         if needed.is_empty() {
@@ -67,13 +68,13 @@ pub fn needed_sets(
     needed.into_iter().collect()
 }
 
-/// When each task was ready and how long it took with this many sets.
-fn simulate_queue(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u64)> {
-    let mut set_free_times: BinaryHeap<Reverse<u64>> = (0..sets).map(|_| Reverse(0)).collect();
+/// When each task was ready and how long it took with this many slots.
+fn simulate_queue(tasks: &[ServedTask], slots: u32, overhead: u64) -> Vec<(u64, u64)> {
+    let mut slot_free_times: BinaryHeap<Reverse<u64>> = (0..slots).map(|_| Reverse(0)).collect();
     let serve_task = |task: &ServedTask| {
-        let Reverse(free_at) = set_free_times.pop().unwrap_or(Reverse(0));
+        let Reverse(free_at) = slot_free_times.pop().unwrap_or(Reverse(0));
         let end = free_at.max(task.ready_at) + task.service_time;
-        set_free_times.push(Reverse(end));
+        slot_free_times.push(Reverse(end));
         (task.ready_at, end - task.ready_at + overhead)
     };
     tasks.iter().map(serve_task).collect()
@@ -113,10 +114,12 @@ mod tests {
     /// One set keeps up with the first second; four are needed for the second one.
     #[test]
     fn demand_is_the_fewest_sets_that_meet_the_objective() {
-        let needed = needed_sets(&tasks(), 1_000 * MILLI, 50 * MILLI, MILLI, 8);
+        let needed = needed_sets(&tasks(), 1_000 * MILLI, 50 * MILLI, MILLI, 8, 1);
         assert_eq!(needed.at(0), 1.0);
         assert_eq!(needed.at(1_500 * MILLI), 4.0);
-        let none = needed_sets(&tasks(), 1_000 * MILLI, 5 * MILLI, MILLI, 8);
+        let with_three_slots = needed_sets(&tasks(), 1_000 * MILLI, 50 * MILLI, MILLI, 8, 3);
+        assert_eq!(with_three_slots.at(1_500 * MILLI), 2.0);
+        let none = needed_sets(&tasks(), 1_000 * MILLI, 5 * MILLI, MILLI, 8, 1);
         assert_eq!(none.at(0), 8.0, "what nothing meets needs everything");
     }
 

@@ -32,6 +32,8 @@ pub struct Criteria {
     pub overhead: u64,
     /// The maximum number of sets.
     pub max_sets: u32,
+    /// The tasks that a set serves at once.
+    pub slots: u32,
 }
 
 /// A policy's scores. Across several layers, percentages are averaged and counts are summed.
@@ -59,8 +61,9 @@ impl LayerTrace {
             window,
             overhead,
             max_sets,
+            slots,
         } = *criteria;
-        needed_sets(&self.tasks, window, objective, overhead, max_sets)
+        needed_sets(&self.tasks, window, objective, overhead, max_sets, slots)
     }
 }
 
@@ -142,6 +145,7 @@ mod tests {
             window: SECOND,
             overhead: 0,
             max_sets: 4,
+            slots: 1,
         };
         let scores = Scores::of(&layer, &criteria);
         assert_eq!(scores.violations, 10.0, "one of ten windows has a late task");
