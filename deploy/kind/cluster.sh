@@ -3,6 +3,7 @@
 #
 #   up              create or restart the cluster; prints its context and the gateway's address
 #   load IMAGE...   load images from the local Docker daemon onto its nodes
+#   metrics         install metrics-server, which kind's own node image lacks
 #   address         print the gateway's HOST:PORT
 #   down            delete the cluster; succeeds if there is none
 #
@@ -10,10 +11,13 @@
 # built earlier, kind's own, and a new one that node-image/ builds from packages (only without a registry; takes some minutes, as
 # root on Debian 12). Docker, kind and kubectl (1.27 or newer) are installed the same way if missing; a Docker that works is left
 # alone. With --no-install, which `tally` always passes, nothing is installed. Exits with 2 on bad usage, and 5 if something is missing.
+#
+# `up` gives Kubernetes' own processes a quarter of the usual CPU weight, unless $TALLY_KIND_CPU_WEIGHTS is `off`.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 made_image=localhost/kind-node
+metrics_server=https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.7.2/components.yaml
 
 say() { printf '%s\n' "$*" >&2; }
 die() { say "error: $1"; exit "${2:-5}"; }
@@ -76,6 +80,7 @@ configuration() {
   printf 'kubeadmConfigPatches: ["{kind: KubeletConfiguration, maxPods: 250}"%s]\n' "${only:+, $only}"
 }
 is_ours() { [ -n "$1" ] && docker image inspect -f '{{json .Config.Entrypoint}}' "$1" 2>/dev/null | grep /kind/bin/entrypoint >/dev/null; }
+is_tallys_cluster() { [ "$name" = tally ] || is_ours "$(docker inspect -f '{{.Image}}' "$name-control-plane")"; }
 
 # create IMAGE: with kind's own image if none is named. kind removes a cluster that it could not finish.
 create() {
@@ -91,6 +96,8 @@ restore_context() {
 }
 
 up() {
+  weights=${TALLY_KIND_CPU_WEIGHTS:-on}
+  [[ $weights =~ ^(on|off)$ ]] || die "TALLY_KIND_CPU_WEIGHTS is \`$weights\`: write on or off" 2
   tools
   context=$(kubectl config current-context 2>/dev/null) || true
   log=$(mktemp)
@@ -101,7 +108,7 @@ up() {
     # shellcheck disable=SC2046 # several names
     docker start $(kind get nodes --name "$name") >/dev/null
     kind export kubeconfig --name "$name" >/dev/null 2>&1
-    [ "$name" = tally ] || is_ours "$(docker inspect -f '{{.Image}}' "$name-control-plane")" || is_tallys=""
+    is_tallys_cluster || is_tallys=""
   elif [ -n "${TALLY_KIND_NODE_IMAGE:-}" ]; then
     create "$TALLY_KIND_NODE_IMAGE" || die "kind could not create a cluster of $TALLY_KIND_NODE_IMAGE"
   elif [ -n "$(made)" ]; then
@@ -128,13 +135,38 @@ ready() {
   done
   kube wait --for=condition=Ready node --all --timeout=300s >/dev/null || die "a node of $name does not become ready"
   [ -z "$is_tallys" ] || refuse_unserved
-  [ -z "$is_tallys" ] || prefer_pods || say "warning: CPU weights cannot be set, so a starting pod will slow the running ones"
+  if [ "$weights" = off ]; then
+    # Docker cannot unset a container's shares.
+    [ "$(docker inspect -f '{{.HostConfig.CpuShares}}' "$control")" != 256 ] ||
+      die "cluster $name already has CPU weights: first run \`tally down --target kind --delete-cluster\`"
+  elif [ -n "$is_tallys" ]; then
+    prefer_pods || say "warning: CPU weights cannot be set, so a starting pod will slow the running ones"
+  fi
   if docker exec "$control" test -e /kind/manifests/metrics.yaml; then
     docker exec "$control" kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f /kind/manifests/metrics.yaml >/dev/null
     kube -n kube-system rollout status deployment/metrics --timeout=300s >/dev/null
-  elif ! kube get apiservice v1beta1.metrics.k8s.io >/dev/null 2>&1; then
-    say "warning: no metrics.k8s.io in this cluster: install metrics-server before you scale by CPU (deploy/README.md)"
   fi
+}
+
+# metrics: installs metrics-server, or leaves nothing of it: an API without a server blocks the deletion of namespaces.
+metrics() {
+  ! kube get apiservice v1beta1.metrics.k8s.io >/dev/null 2>&1 || return 0
+  is_tallys_cluster || die "cluster $name is not Tally's own, so nothing is installed on it"
+  trap 'timeout 60 kubectl --context "kind-$name" delete --ignore-not-found --wait=false -f "$metrics_server" >/dev/null 2>&1 || true' EXIT
+  timeout 60 kubectl --context "kind-$name" apply -f "$metrics_server" >&2 || die "$metrics_server cannot be applied"
+  # The kubelets of kind sign their own certificates.
+  kube -n kube-system patch deployment metrics-server --type=json \
+    -p '[{"op": "add", "path": "/spec/template/spec/containers/0/args/-", "value": "--kubelet-insecure-tls"}]' >&2
+  local waiting
+  for _ in $(seq 60); do
+    if kube wait --for=condition=Available apiservice/v1beta1.metrics.k8s.io --timeout=5s >/dev/null 2>&1; then
+      trap - EXIT
+      return
+    fi
+    waiting=$(kube -n kube-system get pods -l k8s-app=metrics-server -o 'jsonpath={.items[*].status.containerStatuses[*].state.waiting}')
+    [[ $waiting != *ImagePull* ]] || die "the image of metrics-server cannot be pulled: $waiting"
+  done
+  die "metrics-server is not ready after five minutes"
 }
 
 # refuse_unserved: runs guard.sh on every node, now and whenever the node starts. The nodes of a user's own cluster stay as they are.
@@ -181,6 +213,7 @@ done
 case $command in
   up) up ;;
   load) load "${arguments[@]}" ;;
+  metrics) metrics ;;
   address) address ;;
   down) if command -v kind >/dev/null && docker info >/dev/null 2>&1; then kind delete cluster --name "$name" >&2; fi ;;
   *) sed -n '2,/^set /{/^set /!s/^# \{0,1\}//p}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;

@@ -52,15 +52,28 @@ impl Machine {
 
     /// Whether `cluster.sh up` succeeds.
     fn script_up(&self) -> bool {
+        self.script(&["up"], "on").is_ok()
+    }
+
+    /// Runs `cluster.sh`; the error is what it printed.
+    fn script(&self, arguments: &[&str], cpu_weights: &str) -> Result<(), String> {
         let mut script = Command::new(self.0.path("bin/bash"));
         script
-            .args(["deploy/kind/cluster.sh", "up"])
+            .arg("deploy/kind/cluster.sh")
+            .args(arguments)
             .current_dir(self.0.path(""))
             .env_clear();
         script
             .env("PATH", self.0.path("bin"))
             .env("TALLY_KIND_CACHE", self.0.path("cache"));
-        script.output().unwrap().status.success()
+        let done = script
+            .env("TALLY_KIND_CPU_WEIGHTS", cpu_weights)
+            .output()
+            .unwrap();
+        done.status
+            .success()
+            .then_some(())
+            .ok_or_else(|| String::from_utf8(done.stderr).unwrap())
     }
 
     /// The error of `tally up`.
@@ -148,6 +161,54 @@ fn a_cluster_starts_although_its_cpu_weights_cannot_be_set() {
     assert!(machine.script_up());
     let calls = machine.calls();
     assert!(calls.contains("--cpu-shares 256 tally-control-plane"), "{calls}");
+}
+
+#[test]
+fn a_cluster_without_cpu_weights_never_had_them() {
+    let machine = Machine::new();
+    machine.stand_in("kind", "[ $1 != create ] || cat");
+    machine.script(&["up"], "off").unwrap();
+    let calls = machine.calls();
+    assert!(
+        !calls.contains("--cpu-shares") && !calls.contains("CPUWeight"),
+        "{calls}"
+    );
+
+    machine.stand_in("docker", "[ $1 != inspect ] || echo 256");
+    assert!(
+        machine
+            .script(&["up"], "off")
+            .unwrap_err()
+            .contains("--delete-cluster")
+    );
+    assert!(
+        machine
+            .script(&["up"], "0")
+            .unwrap_err()
+            .contains("write on or off")
+    );
+}
+
+#[test]
+fn metrics_server_goes_only_to_tallys_cluster_and_is_removed_if_its_image_is_missing() {
+    let machine = Machine::new();
+    machine.stand_in("kubectl", "case $* in *'get apiservice'*) exit 1; esac");
+    machine.script(&["metrics", "--name", "mine"], "on").unwrap_err();
+    assert!(!machine.calls().contains("apply"));
+    machine.script(&["metrics"], "on").unwrap();
+    assert!(machine.calls().contains("--kubelet-insecure-tls") && !machine.calls().contains("delete"));
+
+    machine.stand_in(
+        "kubectl",
+        "case $* in *apiservice*) exit 1;; *pods*) echo ErrImagePull; esac",
+    );
+    assert!(
+        machine
+            .script(&["metrics"], "on")
+            .unwrap_err()
+            .contains("cannot be pulled")
+    );
+    assert!(machine.calls().contains("delete"));
 }
 
 #[test]

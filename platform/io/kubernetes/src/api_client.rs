@@ -225,19 +225,23 @@ impl ApiClient {
         Box::pin(tally_kubernetes::nodes(&self.client))
     }
 
-    /// Calls `on_line` for every line in the log of the pod's running container, from its beginning until it ends.
+    /// Calls `on_line` for every line in the log of the pod's container: all of it, or its last `within`. With `follow`, it
+    /// goes on until the kubelet ends the stream, which may be before the container ends.
     ///
     /// # Errors
     /// If the log cannot be opened, or its stream breaks.
-    pub async fn follow_log(
+    pub async fn read_log(
         &self,
         namespace: &str,
         pod: &str,
+        follow: bool,
+        within: Option<Duration>,
         mut on_line: impl FnMut(&str) + Send,
     ) -> Result<(), Error> {
         let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
         let parameters = LogParams {
-            follow: true,
+            follow,
+            since_seconds: within.map(|within| within.as_secs().cast_signed()),
             ..LogParams::default()
         };
         let call = format!("read the log of {namespace}/{pod}");

@@ -36,6 +36,8 @@ pub struct PodSummary {
     pub restarts: u32,
     /// How its container last ended: `exit code 137 (Error)`; empty if it never did.
     pub last_termination: String,
+    /// The image that its node cannot get, with the kubelet's reason: `tally:dev (ErrImagePull: not found)`.
+    pub missing_image: Option<String>,
 }
 
 impl PodSummary {
@@ -73,8 +75,30 @@ impl PodSummary {
             running: container.is_some_and(is_running),
             restarts: container.map_or(0, |container| container.restart_count as u32),
             last_termination: container.map(last_termination).unwrap_or_default(),
+            missing_image: container.and_then(missing_image),
         }
     }
+}
+
+fn missing_image(container: &ContainerStatus) -> Option<String> {
+    /// The kubelet's codes for a container that waits for this reason.
+    const REASONS: [&str; 4] = [
+        "ErrImagePull",
+        "ImagePullBackOff",
+        "ErrImageNeverPull",
+        "InvalidImageName",
+    ];
+    let waiting = container.state.as_ref()?.waiting.as_ref()?;
+    let reason = waiting
+        .reason
+        .as_deref()
+        .filter(|reason| REASONS.contains(reason))?;
+    let message = waiting.message.as_ref().map(|message| format!(": {message}"));
+    Some(format!(
+        "{} ({reason}{})",
+        container.image,
+        message.unwrap_or_default()
+    ))
 }
 
 /// The latest termination in a container's status.
@@ -117,6 +141,22 @@ mod tests {
         assert_eq!(fact.last_termination, "exit code 137 (Error)");
         assert_eq!(fact.node, None);
         assert_eq!(fact.component, "scheduler");
+    }
+
+    #[test]
+    fn a_missing_image_is_told_from_a_slow_start() {
+        let missing = |reason: &str| {
+            let pod = json!({ "status": { "containerStatuses": [{
+                "name": "tally", "image": "tally:dev", "imageID": "", "ready": false, "restartCount": 0,
+                "state": { "waiting": { "reason": reason, "message": "not found" } },
+            }] } });
+            PodSummary::read(&serde_json::from_value(pod).unwrap()).missing_image
+        };
+        assert_eq!(
+            missing("ErrImagePull").unwrap(),
+            "tally:dev (ErrImagePull: not found)"
+        );
+        assert_eq!(missing("ContainerCreating"), None);
     }
 
     /// A pod that was just created is neither running nor gone.

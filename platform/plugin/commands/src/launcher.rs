@@ -99,6 +99,12 @@ impl Launcher for Platform {
             );
         }
         if let Some(name) = &cluster.kind_cluster {
+            if matches!(arm, Arm::HpaCpu | Arm::HpaCpuSized) {
+                list_as_created(
+                    format!("metrics-server on {context}"),
+                    "downloaded only if the cluster is Tally's own and has no resource metrics; it stays",
+                );
+            }
             list_as_created(
                 format!("the kind cluster {name}"),
                 "if it is missing, with its node image and kubeconfig context; it stays",

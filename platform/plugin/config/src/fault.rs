@@ -202,7 +202,7 @@ impl FaultTarget for Members {
 
         let is_pick_allowed = match common.pick {
             Pick::One | Pick::Minority => true,
-            Pick::Majority => role == Some(FaultType::Follower),
+            Pick::Majority => matches!(role, Some(FaultType::Follower | FaultType::Worker)),
             Pick::All => kind.is_some_and(|kind| ALLOWS_PICK_ALL.contains(&kind.name)),
         };
         if !is_pick_allowed {
@@ -215,7 +215,7 @@ impl FaultTarget for Members {
                 )
                 .label("too many")
                 .help(
-                    "a `majority` is of `role = \"follower\"`; only `kill`, `pause` and `slow` can hit `all`",
+                    "a `majority` is of followers or workers; only `kill`, `pause` and `slow` can hit `all`",
                 );
         }
         let role = role?;

@@ -10,6 +10,9 @@ pub trait PlatformFault {
     /// Whether it was aimed at the control plane.
     fn hits_control_plane(&self) -> bool;
 
+    /// Whether it was aimed at the leader of a set.
+    fn hits_leader(&self) -> bool;
+
     /// Adds to the evidence of its effect that the victim's set answered no request meanwhile.
     fn note_idle_victim(&mut self);
 
@@ -28,6 +31,10 @@ impl PlatformFault for FaultRecord {
 
     fn hits_control_plane(&self) -> bool {
         self.role == "control-plane"
+    }
+
+    fn hits_leader(&self) -> bool {
+        self.role == "leader"
     }
 
     fn note_idle_victim(&mut self) {

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
 use tally_model::Observation;
 
@@ -17,6 +17,14 @@ const SIMULATION: &str = "simulation.json";
 const KEYS: &str = "keys.json";
 const CALLS: &str = "calls.json";
 const HPA: &str = "hpa.jsonl";
+const KIND: &str = "kind.json";
+
+/// `kind.json`: the settings of a kind cluster that affect results, as they were observed before the trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KindConditions {
+    /// Whether Kubernetes' own processes had less than the default CPU weight, which favours running pods over starting ones.
+    pub cpu_weights: bool,
+}
 
 /// The platform's methods of a [`TrialWriter`]. Each fails if its file cannot be written.
 #[expect(clippy::missing_errors_doc, reason = "stated once, on the trait")]
@@ -35,6 +43,8 @@ pub trait PlatformWriter {
     fn oracle(&self, oracle: &Oracle) -> Result<()>;
     /// Records the inputs and decisions of live autoscalers.
     fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()>;
+    /// Writes `kind.json`.
+    fn kind_conditions(&self, conditions: KindConditions) -> Result<()>;
     /// Writes the simulation's own statistics.
     fn simulation(&self, facts: &impl Serialize) -> Result<()>;
 }
@@ -80,6 +90,10 @@ impl PlatformWriter for TrialWriter {
         lines.iter().try_for_each(|line| self.lines(HPA)?.line(line))
     }
 
+    fn kind_conditions(&self, conditions: KindConditions) -> Result<()> {
+        self.document(KIND, &conditions)
+    }
+
     fn simulation(&self, facts: &impl Serialize) -> Result<()> {
         self.document(SIMULATION, facts)
     }
@@ -98,6 +112,8 @@ pub trait PlatformReader {
     fn oracle(&self) -> Result<Oracle>;
     /// The inputs and decisions of live autoscalers.
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)>;
+    /// `kind.json`.
+    fn kind_conditions(&self) -> Result<Option<KindConditions>>;
     /// `simulation.json`, which must exist.
     fn simulation<T: DeserializeOwned>(&self) -> Result<T>;
 }
@@ -121,6 +137,10 @@ impl PlatformReader for TrialReader {
 
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)> {
         self.lines(HPA)
+    }
+
+    fn kind_conditions(&self) -> Result<Option<KindConditions>> {
+        self.document(KIND)
     }
 
     fn simulation<T: DeserializeOwned>(&self) -> Result<T> {

@@ -8,6 +8,7 @@
 //!   keys.json                TrialKeys
 //!   calls.json               Oracle, in a trial that calls functions
 //!   hpa.jsonl                HpaLine, in a trial with live autoscalers
+//!   kind.json                KindConditions, in a trial on kind
 //!   simulation.json          in a simulated trial
 //! ```
 
@@ -28,7 +29,7 @@ mod tasks;
 
 pub use checker::Audit;
 pub use fault::PlatformFault;
-pub use files::{PlatformReader, PlatformWriter};
+pub use files::{KindConditions, PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};
 pub use measurements::{PlatformHistory, layers, view_changes};
 pub use oracle::Oracle;
@@ -38,7 +39,7 @@ pub use record::{
 };
 pub use reference::{Reference, ReferenceTask};
 pub use scaling::{PlatformScaling, scale_ups_of};
-pub use tasks::LayerTimes;
+pub use tasks::{LayerTimes, longest_chain};
 
 use tally_checkers::Registry;
 

@@ -6,6 +6,7 @@ mod dependencies;
 mod skim;
 mod waits;
 
+pub use dependencies::longest_chain;
 pub(crate) use waits::Waits;
 
 use std::path::Path;

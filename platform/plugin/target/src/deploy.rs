@@ -2,6 +2,7 @@
 
 mod arm;
 mod bundle;
+mod conditions;
 mod gateway;
 mod objects;
 mod script;
@@ -13,6 +14,8 @@ use std::path::{Path, PathBuf};
 
 pub use arm::Arm;
 pub use bundle::Bundle;
+pub use conditions::are_cpu_weights_off;
+pub(crate) use conditions::kind_conditions;
 pub use objects::{cluster_scoped_objects, remove};
 use script::Script;
 pub use start::{INSTALL_WITH_ROLES, can_make_image, install, start};

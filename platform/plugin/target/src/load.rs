@@ -224,6 +224,7 @@ impl Load for PlatformLoad<'_> {
     fn complete(&self, faults: &mut [FaultRecord]) {
         let trial = self.trial;
         let trial_start = trial.start().unix_ns;
+        self.world.catch_up();
         let mut observations = self.world.observations();
         for observation in &mut observations {
             observation.at =

@@ -53,6 +53,7 @@ pub fn wait_until_ready(
             return Ok(());
         }
 
+        world.check_start()?;
         if poller.is_expired() || cx.is_cancelled() {
             return Err(format!(
                 "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready_sets:?}); logs are in {}",

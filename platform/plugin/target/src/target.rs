@@ -14,7 +14,7 @@ use tally_platform_history::{Oracle, PlatformWriter as _};
 use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
 use crate::attached::{PolicySwitch, attached};
-use crate::deploy::{Arm, ClusterTarget, start};
+use crate::deploy::{Arm, ClusterTarget, kind_conditions, start};
 use crate::functions::Functions;
 use crate::load::PlatformLoad;
 use crate::own_policy::with_absolute_path;
@@ -143,6 +143,11 @@ impl Deployment for RunningPlatform<'_> {
         if self.oracle.has_calls() {
             self.trial.writer()?.write(|writer| writer.oracle(&self.oracle));
         }
+        if let Some(conditions) = self.cluster.and_then(|(target, _)| kind_conditions(target)) {
+            self.trial
+                .writer()?
+                .write(|writer| writer.kind_conditions(conditions));
+        }
         Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
     }
 
@@ -167,6 +172,27 @@ impl Deployment for RunningPlatform<'_> {
         let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(text) = started.as_mut().and_then(|started| started.maintain()) {
             self.trial.event(&text);
+        }
+    }
+
+    /// View changes, repairs and scaling are known only from the pods' logs.
+    fn check_path(&self) -> Result<(), TrialError> {
+        self.world.log_gaps().unreadable.map_or(Ok(()), |pod| {
+            Err(TrialError::Environment(format!(
+                "the log of pod {pod} is incomplete, so the platform cannot be judged"
+            )))
+        })
+    }
+
+    fn warnings(&self) -> Vec<(String, String)> {
+        match self.world.log_gaps().polled {
+            0 => Vec::new(),
+            pods => vec![(
+                format!(
+                    "the logs of {pods} pod(s) could not be streamed and were polled, which takes CPU time and can miss a pod's last second"
+                ),
+                "give the nodes more inotify instances: sysctl -w fs.inotify.max_user_instances=1024".into(),
+            )],
         }
     }
 

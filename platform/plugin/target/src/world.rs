@@ -12,6 +12,7 @@ use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_model::function::TOKEN_VARIABLE;
 use tally_model::{Layer, Observation};
+use tally_platform_cluster::LogGaps;
 use tally_platform_history::HpaLine;
 
 pub(crate) use cluster::Cluster;
@@ -54,6 +55,19 @@ pub trait World: Sync {
     fn logs(&self) -> String;
     /// The observations of its processes so far, with times of the wall clock, in no order.
     fn observations(&self) -> Vec<Observation>;
+    /// Fetches the observations that have not arrived by themselves.
+    fn catch_up(&self) {}
+    /// What the observations may still lack after that.
+    fn log_gaps(&self) -> LogGaps {
+        LogGaps::default()
+    }
+    /// Called while its workers start.
+    ///
+    /// # Errors
+    /// If waiting for them is of no use.
+    fn check_start(&self) -> Result<(), String> {
+        Ok(())
+    }
     /// Inputs and decisions of its live autoscalers, if it has any; `trial_start` is in wall-clock nanoseconds.
     fn autoscalers(&self, _trial_start: u64) -> Vec<HpaLine> {
         Vec::new()

@@ -5,6 +5,7 @@
 //! collected, so the *observations* (events that a pod logs as JSON) outlive their pod.
 
 mod live;
+mod logs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -15,22 +16,25 @@ use tally_model::Observation;
 use tally_platform_kubernetes::{ApiClient, AutoscalerSummary, Autoscalers, PART_OF, PLATFORM, PodSummary};
 use tally_process::Error;
 use tokio::runtime::Runtime;
+use tokio::sync::Semaphore;
 
 pub use live::LiveFact;
 use live::{Observed, watch_autoscalers, watch_deployments};
+pub use logs::LogGaps;
+use logs::Logs;
 
 /// The namespace of the control plane.
 pub const SYSTEM_NAMESPACE: &str = "tally-system";
 /// The namespace of workers and replicas.
 pub const WORKERS_NAMESPACE: &str = "tally-workers";
+/// The namespace of etcd and the queue server.
+const STORE_NAMESPACE: &str = "tally-store";
 /// The namespace of load agents.
 pub const LOAD_NAMESPACE: &str = "tally-load";
 /// Observations kept; a trial has far fewer.
 const OBSERVATIONS_MAX: usize = 4_000_000;
-/// Pause before a log that could not be read is tried again.
-const LOG_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Tries to read a log; a container that starts has none yet.
-const LOG_ATTEMPTS: u32 = 10;
+/// How long an image may be missing. The kubelet pulls it again after 10 s, so one failed pull is forgiven.
+const IMAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The namespace and name of a pod.
 type PodKey = (String, String);
@@ -45,6 +49,7 @@ pub(crate) struct View {
     has_pod_list: bool,
     /// The containers whose logs are or were being read.
     followed: BTreeSet<ContainerRun>,
+    logs: Logs,
     pub(crate) observations: Vec<Observation>,
     pub(crate) autoscalers: BTreeMap<String, AutoscalerSummary>,
     pub(crate) observed_facts: Observed,
@@ -112,16 +117,6 @@ impl Shared {
             unfollowed
         })
     }
-
-    fn on_log_line(&self, text: &str) {
-        if let Ok(observation) = serde_json::from_str(text) {
-            self.with_view(|view| {
-                if view.observations.len() < OBSERVATIONS_MAX {
-                    view.observations.push(observation);
-                }
-            });
-        }
-    }
 }
 
 /// A connection to a cluster.
@@ -157,7 +152,9 @@ impl Operator {
             shared: Arc::default(),
         };
         let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
-        operator.runtime.spawn(watch_pods(api, shared));
+        operator
+            .runtime
+            .spawn(watch_pods(api, shared, logs::max_streams(context)));
         let (autoscalers, shared) = (operator.autoscalers.clone(), Arc::clone(&operator.shared));
         operator.runtime.spawn(watch_autoscalers(autoscalers, shared));
         let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
@@ -193,6 +190,29 @@ impl Operator {
             let pods: Vec<PodSummary> = view.pods.values().cloned().collect();
             condition(&pods)
         })
+    }
+
+    /// Returns at once unless a pod waits for an image that its node cannot get.
+    ///
+    /// # Errors
+    /// If the kubelet's next attempt does not get it either.
+    pub fn require_images(&self) -> Result<(), Error> {
+        let mut problem = None;
+        self.shared.wait(IMAGE_TIMEOUT, |view| {
+            problem = view.pods.values().find_map(image_problem);
+            problem.is_none().then_some(())
+        });
+        problem.map_or(Ok(()), |problem| Err(Error::Start(problem)))
+    }
+
+    /// Reads the rest of the logs that are not streamed, so that [`Operator::observations`] is up to date.
+    pub fn catch_up(&self) {
+        self.runtime.block_on(logs::catch_up(&self.api, &self.shared));
+    }
+
+    /// What [`Operator::observations`] may lack, as of the last [`Operator::catch_up`].
+    pub fn log_gaps(&self) -> LogGaps {
+        self.shared.with_view(|view| view.logs.gaps.clone())
     }
 
     fn wait_for_view<T>(
@@ -284,35 +304,29 @@ pub(crate) fn platform_selector() -> String {
     format!("{PART_OF}={PLATFORM}")
 }
 
-async fn watch_pods(api: ApiClient, shared: Arc<Shared>) {
+/// The message for a pod of the platform that waits for an image which its node cannot get.
+pub(crate) fn image_problem(pod: &PodSummary) -> Option<String> {
+    // Pods elsewhere may only share the platform's label.
+    let is_needed =
+        !pod.gone && [SYSTEM_NAMESPACE, STORE_NAMESPACE, WORKERS_NAMESPACE].contains(&pod.namespace.as_str());
+    let image = pod.missing_image.as_ref().filter(|_| is_needed)?;
+    Some(format!(
+        "pod {}/{} cannot pull its image {image}; on kind, `tally up --target kind` loads it again, \
+         and elsewhere it must be in the registry that the manifests name",
+        pod.namespace, pod.name
+    ))
+}
+
+async fn watch_pods(api: ApiClient, shared: Arc<Shared>, max_streams: usize) {
+    let streams = Arc::new(Semaphore::new(max_streams));
     let mut pods = api.watch_pods(&platform_selector());
     while let Some(changes) = pods.next().await {
         shared.apply(changes);
         for pod in shared.claim_unfollowed() {
-            tokio::spawn(follow_log(api.clone(), Arc::clone(&shared), pod));
+            let stream = Arc::clone(&streams).try_acquire_owned().ok();
+            tokio::spawn(logs::collect(api.clone(), Arc::clone(&shared), pod, stream));
         }
     }
-}
-
-/// Reads a container's log to its end. Only the start is retried; a log that broke in the middle would be read twice.
-async fn follow_log(api: ApiClient, shared: Arc<Shared>, pod: PodSummary) {
-    for _ in 0..LOG_ATTEMPTS {
-        let mut lines = 0_u64;
-        let read = api.follow_log(&pod.namespace, &pod.name, |line| {
-            lines += 1;
-            shared.on_log_line(line);
-        });
-        match read.await {
-            Err(error) if lines == 0 => tracing::debug!(pod = pod.name, %error, "a log is not there yet"),
-            Err(error) => {
-                tracing::warn!(pod = pod.name, %error, "the log of a pod broke off");
-                return;
-            }
-            Ok(()) => return,
-        }
-        tokio::time::sleep(LOG_RETRY_DELAY).await;
-    }
-    tracing::warn!(pod = pod.name, "the log of a pod was never read");
 }
 
 #[cfg(test)]
@@ -353,14 +367,5 @@ mod tests {
         );
         shared.apply(vec![Change::Deleted(pod("a", 1))]);
         assert!(shared.claim_unfollowed().is_empty());
-    }
-
-    /// Log lines that are not observations are ignored.
-    #[test]
-    fn log_lines_other_than_observations_are_ignored() {
-        let shared = Shared::default();
-        shared.on_log_line("thread panicked");
-        shared.on_log_line(r#"{"at":5,"step":"role_started"}"#);
-        assert_eq!(shared.with_view(|view| view.observations.len()), 1);
     }
 }

@@ -7,7 +7,7 @@ mod deployments;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tally_kubernetes::NodeInfo;
 use tally_model::function::TOKEN_VARIABLE;
@@ -15,7 +15,7 @@ use tally_model::{Layer, PlatformConfig};
 use tally_platform_kubernetes::{COMPONENT, PodSummary};
 use tally_process::Error;
 
-use crate::operator::{Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE, platform_selector};
+use crate::operator::{Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE, image_problem, platform_selector};
 use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
@@ -38,8 +38,13 @@ const ROLES: &str = "gateway,scheduler,fleet,admin,autoscaler,metrics";
 pub enum Sets {
     /// The platform's own cluster service, as its policy wants.
     Managed,
-    /// Deployments, one per layer, scaled by a live autoscaler on CPU (percent of the request).
-    ScaledByCpu(u32),
+    /// Deployments, one per layer, scaled by a live autoscaler on CPU.
+    ScaledByCpu {
+        /// The target, in percent of the request.
+        percent: u32,
+        /// The request of a shared pool's pods in millicores; none for that of the manifests.
+        request_millis: Option<u32>,
+    },
     /// Deployments, scaled by a live autoscaler on the depth of their layer per pod.
     ScaledByDepth(u32),
     /// Deployments of a fixed number of pods: nothing but the kubelet repairs them.
@@ -98,13 +103,7 @@ impl Platform {
                 options.context
             )));
         }
-        operator.wait_for_pods(options.timeout, "a control plane that is ready", |pods| {
-            let is_ready = |role: &String| {
-                pods.iter()
-                    .any(|pod| pod.namespace == SYSTEM_NAMESPACE && pod.component == *role && pod.ready)
-            };
-            roles.iter().all(is_ready).then_some(())
-        })?;
+        await_roles(&operator, &roles, options.timeout)?;
         await_autoscalers(&operator, options)?;
         Ok(Self {
             options: options.clone(),
@@ -149,6 +148,26 @@ impl Platform {
     /// If pods are not deleted in time.
     pub fn stop(self) -> Result<(), Error> {
         stop_all_pods(&self.operator)
+    }
+}
+
+/// Waits until every role has a ready pod, but not for an image that cannot be pulled.
+fn await_roles(operator: &Operator, roles: &[String], timeout: Duration) -> Result<(), Error> {
+    let began = Instant::now();
+    loop {
+        let left = timeout.saturating_sub(Duration::from_secs(began.elapsed().as_secs()));
+        let are_ready = operator.wait_for_pods(left, "a control plane that is ready", |pods| {
+            let is_ready = |role: &String| {
+                pods.iter()
+                    .any(|pod| pod.namespace == SYSTEM_NAMESPACE && pod.component == *role && pod.ready)
+            };
+            let are_ready = roles.iter().all(is_ready);
+            (are_ready || pods.iter().any(|pod| image_problem(pod).is_some())).then_some(are_ready)
+        })?;
+        operator.require_images()?;
+        if are_ready {
+            return Ok(());
+        }
     }
 }
 

@@ -22,6 +22,11 @@ pub(crate) fn operands(expression: &str) -> Vec<Operands> {
         .collect()
 }
 
+/// The number of operations on the critical path of `expression`; 0 if the text is not an expression.
+pub fn longest_chain(expression: &str) -> usize {
+    tally_expression::parse_with_calls(expression).map_or(0, |parsed| parsed.dag().critical_path())
+}
+
 /// How many operations of each kind `expression` has, in the order of the layers.
 pub(crate) fn operations(expression: &str) -> [u64; 4] {
     let mut counts = [0; 4];

@@ -3,7 +3,7 @@
 //! Arms differ in what creates and scales the worker pods: the platform itself, or Deployments with or without an
 //! autoscaler. The manifests for each are an overlay in deploy/.
 
-use tally_model::{HpaMetric, PlatformConfig, Scaler};
+use tally_model::{HpaMetric, PlatformConfig, Scaler, WorkKind};
 use tally_platform_cluster::{Sets, WORKERS_NAMESPACE};
 
 use super::objects::{platform_namespaces, release_metrics_api, require_free_metrics_api};
@@ -20,6 +20,8 @@ pub enum Arm {
     Own,
     /// `hpa-cpu`: Deployments under a HorizontalPodAutoscaler on CPU.
     HpaCpu,
+    /// `hpa-cpu+sized`, in the evaluation: the same for a shared pool whose pods request the CPU that they use when busy.
+    HpaCpuSized,
     /// `hpa-queue`: the same on the layer's depth, through our external metrics adapter.
     HpaQueue,
     /// `kubelet`: Deployments with a fixed number of pods: the minimum, or that of `fixed-N` in the arm. Only the kubelet
@@ -31,6 +33,7 @@ impl Arm {
     /// From the label of an arm, whose parts are joined by `+`.
     pub fn of_label(label: &str) -> Self {
         let baseline = label.split('+').find_map(|part| match part.trim() {
+            "hpa-cpu" if label == "hpa-cpu+sized" => Some(Self::HpaCpuSized),
             "hpa-cpu" => Some(Self::HpaCpu),
             "hpa-queue" => Some(Self::HpaQueue),
             "kubelet" => Some(Self::Kubelet),
@@ -39,14 +42,14 @@ impl Arm {
         baseline.unwrap_or(Self::Own)
     }
 
-    /// Checks that the arm can run on a cluster. Changes nothing.
+    /// Checks that the arm can run on a cluster. Tally's own kind cluster gets metrics-server if the arm needs it.
     ///
     /// # Errors
     /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
-    pub(super) fn check_prerequisites(self, target: &ClusterTarget) -> Result<(), String> {
+    pub fn prepare(self, target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
         match self {
             Self::Own | Self::Kubelet => Ok(()),
-            Self::HpaCpu => require_resource_metrics(&target.context),
+            Self::HpaCpu | Self::HpaCpuSized => provide_resource_metrics(target, cx),
             Self::HpaQueue => require_free_metrics_api(&target.context),
         }
     }
@@ -66,7 +69,7 @@ impl Arm {
         match self {
             Self::Own => DEFAULT_OVERLAY,
             // `kubelet` needs only the Deployments of this overlay.
-            Self::HpaCpu | Self::Kubelet => "scaling-hpa-cpu",
+            Self::HpaCpu | Self::HpaCpuSized | Self::Kubelet => "scaling-hpa-cpu",
             Self::HpaQueue => "scaling-hpa-queue",
         }
     }
@@ -75,7 +78,10 @@ impl Arm {
     pub fn sets(self, platform: &PlatformConfig) -> Sets {
         match self {
             Self::Own => Sets::Managed,
-            Self::HpaCpu => Sets::ScaledByCpu(CPU_PERCENT),
+            Self::HpaCpu | Self::HpaCpuSized => Sets::ScaledByCpu {
+                percent: CPU_PERCENT,
+                request_millis: busy_millicores(platform).filter(|_| self == Self::HpaCpuSized),
+            },
             Self::HpaQueue => {
                 let hpa = platform.scaling.hpa;
                 Sets::ScaledByDepth(match hpa.target {
@@ -91,16 +97,34 @@ impl Arm {
     }
 }
 
-fn require_resource_metrics(context: &str) -> Result<(), String> {
+/// The CPU that the service times take on a pod whose slots are all busy.
+fn busy_millicores(platform: &PlatformConfig) -> Option<u32> {
+    let percents = platform.work.iter().flatten().map(|work| match work.kind {
+        WorkKind::Spin => 100,
+        WorkKind::Delay => (u32::from(work.processor) * platform.slots).min(100),
+    });
+    percents.max().map(|percent| percent * 10)
+}
+
+fn provide_resource_metrics(target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+    let context = &target.context;
     let get = ["get", "apiservices", "--output=jsonpath={.items[*].spec.group}"];
     let groups = kubectl(context).args(get).run_quietly()?;
     if groups.split_whitespace().any(|group| group == "metrics.k8s.io") {
         return Ok(());
     }
-    Err(format!(
+    let problem = format!(
         "the arm `hpa-cpu` reads metrics.k8s.io, which {context} does not serve; \
          install metrics-server (on kind, with --kubelet-insecure-tls)"
-    ))
+    );
+    let Some(name) = &target.kind_cluster else {
+        return Err(problem);
+    };
+    let script = Deploy::locate(target.bundle)?.script("kind/cluster.sh");
+    let installed = script.args(["metrics", "--name", name]).run(cx);
+    installed
+        .map(drop)
+        .map_err(|reason| format!("{problem}\n{reason}"))
 }
 
 /// An annotation of the workers' namespace with the overlay that was applied last.

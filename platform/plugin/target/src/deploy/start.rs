@@ -65,7 +65,7 @@ pub fn install(
         deploy.ensure_cluster(kind_cluster, cx)?;
     }
     for arm in arms {
-        arm.check_prerequisites(target)?;
+        arm.prepare(target, cx)?;
     }
 
     let Some(kind_cluster) = &target.kind_cluster else {

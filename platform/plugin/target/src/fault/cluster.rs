@@ -110,8 +110,14 @@ impl<'a> ClusterFault<'a> {
     }
 
     fn member_victims(&mut self) -> Result<Vec<PodVictim>, FaultError> {
-        let victims = self.selection.choose(&current_sets(self.gateway)?)?;
+        let sets = current_sets(self.gateway)?;
         let pods = self.operator.pods();
+        // The kubelet delays a container's second restart by 10 s, which an independent failure would not meet.
+        let victims = self.selection.choose_sparing(&sets, |set| {
+            let mut restarted = pods.iter().filter(|pod| pod.restarts > 0);
+            self.action == PodAction::Kill
+                && restarted.any(|pod| set.members().any(|member| has_address(pod, &member.address)))
+        })?;
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_match =
             |pod: &PodSummary, victim: &Victim| pod.name == victim.pod || has_address(pod, &victim.address);

@@ -63,8 +63,8 @@ pub struct Selection {
     pub members: MemberSelector,
     /// The layers that get load. A fault tests nothing unless it hits one of them. Empty if any layer will do.
     loaded: BTreeSet<Layer>,
-    /// The maximum number of victims.
-    count: usize,
+    /// The maximum number of victims; none for a majority of the workers, however many there are by then.
+    count: Option<usize>,
     seed: u64,
 }
 
@@ -89,6 +89,8 @@ impl Selection {
         };
         let members = MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?;
         let has_choice = members.member.is_none() && injection.selector.pick != Pick::All;
+        let is_majority_of_workers =
+            injection.selector.pick == Pick::Majority && members.role == FaultType::Worker;
         Ok(Self {
             members,
             loaded: if has_choice {
@@ -96,7 +98,7 @@ impl Selection {
             } else {
                 BTreeSet::new()
             },
-            count,
+            count: (!is_majority_of_workers).then_some(count),
             seed: injection.seed,
         })
     }
@@ -112,7 +114,7 @@ impl Selection {
                 part: None,
             },
             loaded: BTreeSet::new(),
-            count,
+            count: Some(count),
             seed: 3,
         }
     }
@@ -122,6 +124,15 @@ impl Selection {
     /// # Errors
     /// If there is no such member.
     pub fn choose(&self, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
+        self.choose_sparing(sets, |_| false)
+    }
+
+    /// Like [`Self::choose`], but hits a set that `is_spared` only if the others are too few.
+    pub(super) fn choose_sparing(
+        &self,
+        sets: &[SetRecord],
+        is_spared: impl Fn(&SetRecord) -> bool,
+    ) -> Result<Vec<Victim>, FaultError> {
         let named_layer = self.members.operation;
         let role = match self.members.role {
             FaultType::ControlPlane => {
@@ -153,11 +164,13 @@ impl Selection {
         let has_load = self.loaded.iter().copied().any(is_wanted);
         let is_idle = |set: &&SetRecord| has_load && !self.loaded.contains(&set.id.layer);
         // Sets with load come first. The sort is stable, so the shuffled order is otherwise kept.
-        ready_sets.sort_by_key(is_idle);
+        ready_sets.sort_by_key(|set| (is_idle(set), is_spared(set)));
         if ready_sets.first().is_some_and(is_idle) {
             return Err(FaultError("no set that the loads use is ready".into()));
         }
 
+        let loaded_sets = ready_sets.iter().filter(|set| !is_idle(set)).count();
+        let count = self.count.unwrap_or(Pick::Majority.victim_count(loaded_sets));
         let mut victims = Vec::new();
         for set in ready_sets {
             let mut members: Vec<_> = set
@@ -168,7 +181,7 @@ impl Selection {
                 })
                 .collect();
             members.shuffle(&mut rng);
-            for member in members.into_iter().take(self.count - victims.len()) {
+            for member in members.into_iter().take(count - victims.len()) {
                 // Incarnation 3 of `add-1/replica-2` runs in the pod `add-1-replica-2-3`.
                 let name = member.node.to_string().replace('/', "-");
                 victims.push(Victim {
@@ -179,7 +192,7 @@ impl Selection {
                     highest_set_number: highest_set_number(set.id.layer, sets),
                 });
             }
-            if victims.len() == self.count {
+            if victims.len() == count {
                 break;
             }
         }
@@ -284,6 +297,24 @@ mod tests {
                 followers.choose(&sets).unwrap()[0].node,
                 NodeId::Replica(sets[0].id, 1)
             );
+        }
+    }
+
+    #[test]
+    fn a_majority_of_workers_takes_spared_sets_last() {
+        let sets = [0, 1, 2, 3, 4].map(|number| set(number, SetState::Ready));
+        for seed in 0..50 {
+            let majority = Selection {
+                seed,
+                count: None,
+                ..Selection::with_role(FaultType::Worker, 1)
+            };
+            let victims = majority.choose_sparing(&sets, |set| set.id.number < 3).unwrap();
+            let are_spared: Vec<bool> = victims
+                .iter()
+                .map(|victim| victim.node.set().unwrap().number < 3)
+                .collect();
+            assert_eq!(are_spared, [false, false, true]);
         }
     }
 

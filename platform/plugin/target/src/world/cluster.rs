@@ -8,7 +8,7 @@ use tally_agents::{AgentHosts, attach, wall};
 use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_model::{Layer, Observation, Step};
-use tally_platform_cluster::{Agents, LOAD_NAMESPACE, LiveFact, Platform, SYSTEM_NAMESPACE};
+use tally_platform_cluster::{Agents, LOAD_NAMESPACE, LiveFact, LogGaps, Platform, SYSTEM_NAMESPACE};
 use tally_platform_history::HpaLine;
 
 use super::{MemoryUsage, StartedPlatform, World, hpa};
@@ -44,6 +44,21 @@ impl World for Cluster {
         let mut observations = self.0.operator().observations();
         observations.retain(|observation| observation.step != Step::MetricServed);
         observations
+    }
+
+    fn catch_up(&self) {
+        self.0.operator().catch_up();
+    }
+
+    fn log_gaps(&self) -> LogGaps {
+        self.0.operator().log_gaps()
+    }
+
+    fn check_start(&self) -> Result<(), String> {
+        self.0
+            .operator()
+            .require_images()
+            .map_err(|error| error.to_string())
     }
 
     fn autoscalers(&self, trial_start: u64) -> Vec<HpaLine> {

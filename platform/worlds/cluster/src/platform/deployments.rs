@@ -25,7 +25,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) 
     let bounds = options.platform.bounds;
     let pods = match options.sets {
         Sets::Managed => return Ok(()),
-        Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => bounds.min,
+        Sets::ScaledByCpu { .. } | Sets::ScaledByDepth(_) => bounds.min,
         Sets::Deployed(pods) => pods,
     };
 
@@ -59,7 +59,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) 
 pub(crate) fn activate(operator: &Operator, options: &Options, layers: &[Layer]) -> Result<(), Error> {
     let pods = match options.sets {
         Sets::Managed => return Ok(()),
-        Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => 1,
+        Sets::ScaledByCpu { .. } | Sets::ScaledByDepth(_) => 1,
         Sets::Deployed(pods) => pods.max(1),
     };
     layers
@@ -98,12 +98,11 @@ fn deployment_name(layer: Layer) -> String {
 }
 
 impl Options {
-    /// The CPU request of a copied Deployment, in millicores: the same as that of the platform's own pods. When
-    /// scaling by CPU it is none, which keeps the manifest's request, because the autoscaler's target is a percentage
-    /// of that.
+    /// The CPU request of a copied Deployment, in millicores: the same as that of the platform's own pods. An autoscaler
+    /// on CPU needs another, because its target is a percentage of that. None keeps the manifest's.
     fn cpu_request(&self) -> Option<u32> {
         match self.sets {
-            Sets::ScaledByCpu(_) => None,
+            Sets::ScaledByCpu { request_millis, .. } => request_millis,
             _ => Some(self.platform.member_resource_requests().cpu_millis),
         }
     }
@@ -112,7 +111,7 @@ impl Options {
 /// The metric of the live autoscaler; none if there is no such autoscaler.
 fn metric(sets: Sets, layer: Layer) -> Option<Metric> {
     match sets {
-        Sets::ScaledByCpu(percent) => Some(Metric::Cpu { percent }),
+        Sets::ScaledByCpu { percent, .. } => Some(Metric::Cpu { percent }),
         Sets::ScaledByDepth(average) => Some(Metric::External {
             name: "tally_layer_depth".to_owned(),
             labels: BTreeMap::from([("operation".to_owned(), layer.to_string())]),
@@ -129,7 +128,7 @@ fn metric(sets: Sets, layer: Layer) -> Option<Metric> {
 /// # Errors
 /// If an autoscaler does not read its metric within three minutes; the error quotes its status.
 pub(crate) fn await_autoscalers(operator: &Operator, options: &Options) -> Result<(), Error> {
-    if !matches!(options.sets, Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_)) {
+    if !matches!(options.sets, Sets::ScaledByCpu { .. } | Sets::ScaledByDepth(_)) {
         return Ok(());
     }
     let layers: Vec<String> = options
