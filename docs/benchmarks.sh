@@ -48,7 +48,7 @@ topics=(
   'simulation 3 tests/simulation.py local "$TALLY"'
   'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
   'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
-  'kubernetes 115 "$TALLY" evaluate --target kind --out reports/results'
+  'kubernetes 125 "$TALLY" evaluate --target kind --only card,functions --out reports/results'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
 

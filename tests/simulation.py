@@ -15,7 +15,7 @@ from typing import Any, NoReturn
 from benchmarks.figures import ROUNDS, median_and_range, ratio_and_range, row
 
 KIND_TRIALS = 6
-KIND_TOPICS = ("functions", "burst", "slots", "recovery")
+KIND_TOPICS = ("surge", "dependent", "quorum", "functions")
 
 
 def stop(problem: str) -> NoReturn:

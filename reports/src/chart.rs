@@ -3,6 +3,7 @@
 mod arms;
 mod axis;
 mod cluster;
+mod columns;
 mod cost;
 mod curve;
 mod differences;
@@ -27,6 +28,7 @@ pub(crate) use arms::latency as latency_of_arms;
 pub use arms::{longest_trial_seconds, median_over_time, median_per_second, per_arm};
 pub use axis::Axis;
 pub(crate) use cluster::lanes;
+pub use columns::{Column, Measure, side_by_side};
 pub use cost::latency_against_cost;
 pub(crate) use curve::{lag, percentiles};
 pub(crate) use differences::forest;
@@ -63,7 +65,7 @@ const MAX_PERIODS: usize = 500;
 pub struct Chart {
     title: String,
     description: String,
-    arrangement: Arrangement,
+    pub(crate) arrangement: Arrangement,
     pub(crate) panels: Vec<Panel>,
     pub(crate) legend: Vec<LegendEntry>,
     data: Option<Table>,
@@ -80,6 +82,8 @@ pub enum Arrangement {
     Opening,
     /// Small panels side by side.
     Multiples,
+    /// Tall panels side by side, which share the whole width.
+    Columns,
 }
 
 impl Chart {

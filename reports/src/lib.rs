@@ -50,7 +50,6 @@ pub use run_report::{
     AgentFacts, Attachment, Correctness, ExpectationLine, ExpectedLatency, GeneratorFacts, Memory, RunReport,
     TrialReport, Violation,
 };
-pub use sections::overview_chart;
 pub use service::violation_row;
 pub use statistics::{Interval, median, median_interval};
 pub use table::{Layout, Table, Text, Tone, named_row, sanitize};

@@ -16,6 +16,5 @@ mod users;
 mod workload;
 
 pub(crate) use comparison::comparison;
-pub use comparison::overview_chart;
 pub(crate) use run::run;
 pub(crate) use screen::screen;

@@ -2,8 +2,7 @@
 """Tunes the arms of `tally evaluate` in virtual time, on loads that it does not report:  tests/benchmarks/tune.py TALLY [TOPIC...]
 
 Every arm is tuned for the same score, the product of its p99 latency and its pod-seconds, as a geometric mean over two
-seeds. Only the pool of `functions` has a budget instead, within which it is tuned for its p99 latency alone.
-One group of settings is varied at a time, in the order below. A later choice must be 2 % better than an earlier one.
+seeds. One group of settings is varied at a time, in the order below. A later choice must be 2 % better than an earlier one.
 The results belong in platform/plugin/commands/src/evaluation/topics.rs.
 """
 
@@ -39,6 +38,18 @@ at = "5s"
 for = "30s"
 expr = { kind = "flat" }
 """
+# The same for `surge`. Each of its arms begins with four pods, and may grow to twelve.
+SURGE = """start_delay = "2s"
+work = { mean = "200ms", dist = "exponential", cpu = 4 }
+[[load]]
+name = "surge"
+pattern = "burst"
+base = "2/s"
+peak = "48/s"
+at = "5s"
+for = "25s"
+expr = { kind = "flat" }
+"""
 
 
 def functions() -> str:
@@ -53,17 +64,30 @@ def choices(key: str, *values: object) -> list[str]:
     return [f"{key}={value}" for value in values]
 
 
-# A quarter of the pods that a Deployment for each function needs.
-POOL_ON_A_BUDGET = "scaler=kalman pools=shared max=5"
+POOL_BOUNDS = [f"min={least} max={most}" for least, most in ((1, 2), (1, 3), (1, 5), (2, 3), (2, 5), (3, 5))]
+WARM_LAYOUTS = ["pools=shared min=4 max=12", "pools=per-operation min=1 max=3"]
 SHARED_SIZES = [f"pools=shared max={sets}" for sets in (12, 16, 24)]
 # For each topic its experiment, and for each arm its fixed settings and the groups that are varied.
 TOPICS: dict[str, tuple[str, dict[str, list[list[str]]]]] = {
+    "surge": (
+        HEAD.format(warmup=1, measure=60, slots=1) + SURGE,
+        {
+            "scaler=hpa": [WARM_LAYOUTS, choices("hpa.target", 1, 4, 16), choices("hpa.down_window", "0s", "30s")],
+            "scaler=threshold": [WARM_LAYOUTS, choices("threshold", 4, 1, 16), choices("scale_down_after", "1s", "10s")],
+            # With a pool for each operation it would meet the burst with eight pods, which is no equal start.
+            "scaler=kalman": [WARM_LAYOUTS[:1], choices("scale_down_after", "1s", "10s")],
+        },
+    ),
     "functions": (
         HEAD.format(warmup=10, measure=60, slots=1) + functions(),
         {
             "scaler=hpa pools=per-function": [choices("max", 1, 2, 4), choices("threshold", 1, 4)],
             "scaler=kpa pools=per-function min=0": [choices("max", 1, 2, 4), choices("threshold", 1, 4)],
-            POOL_ON_A_BUDGET: [choices("min", 1, 2, 3, 4)],
+            "scaler=kalman pools=shared": [POOL_BOUNDS],
+            # One Deployment for all functions: of a fixed size, or under an HPA.
+            "pools=shared": [
+                [*choices("scaler", "fixed-2", "fixed-3", "fixed-4"), *(f"scaler=hpa hpa.target=1 {bounds}" for bounds in POOL_BOUNDS)],
+            ],
         },
     ),
     "burst": (
@@ -107,7 +131,7 @@ def score(tally: str, experiment: str, settings: str) -> float:
     runs = [simulate(tally, experiment, settings, seed) for seed in SEEDS]
     latency, cost = (statistics.geometric_mean(values) for values in zip(*runs, strict=True))
     print(f"{settings}: p99 {latency:.2f} s, {cost:.0f} pod-seconds", file=sys.stderr)
-    return latency if settings.startswith(POOL_ON_A_BUDGET) else latency * cost
+    return latency * cost
 
 
 def tune(tally: str, experiment: str, fixed: str, groups: list[list[str]]) -> str:

@@ -24,7 +24,7 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         .expect(0)
         .out;
     for part in [
-        "functions: 18 of 18 trials to run (hpa-queue+per-function, kalman+shared, kpa+per-function)",
+        "functions: 24 of 24 trials to run (hpa-queue+per-function, kalman+shared, kpa+per-function, hpa-queue+shared)",
         "burst: 18 of 18 trials to run (hpa-queue+tuned, kalman, fixed-",
         "recovery: 12 of 12 trials to run (kubelet, direct)",
         "dependent: 12 of 12 trials",
@@ -35,6 +35,49 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         assert!(plan.contains(part), "{plan}");
     }
     assert!(!sandbox.path("runs").exists());
+}
+
+/// All durations here are in virtual time.
+#[test]
+fn the_card_records_scaling_reaction_critical_path_and_quorum_recovery() {
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&["evaluate", "--only", "card", "--trials", "1", "--out", "out"])
+        .expect(0);
+    let read = |name: &str| std::fs::read_to_string(sandbox.path("out").join(name)).unwrap();
+    let figures = ["surge.csv", "dependent.csv", "quorum.csv"].map(read).concat();
+    let value = |metric: &str, arm: &str| -> f64 {
+        let line = figures
+            .lines()
+            .find(|line| line.starts_with(&format!("{metric},{arm},")))
+            .unwrap();
+        line.rsplit(',').next().unwrap().parse().expect(line)
+    };
+
+    for arm in ["hpa+tuned", "kalman", "threshold", "hpa+cpu"] {
+        // A pod takes at least 2 s to start.
+        assert!(
+            value("until_serving", arm) > value("until_ordered", arm) + 2e9,
+            "{arm}"
+        );
+    }
+    assert!(value("until_released", "threshold") > 0.0);
+    // The longest chain has five operations of 30 ms, however it is computed.
+    assert_eq!(
+        ["whole", "split"].map(|arm| value("critical_path_p99", arm) as u64),
+        [150_000_000; 2]
+    );
+    for window in ["worker_killed", "follower_killed", "leader_killed", "quorum_lost"] {
+        let quorum = value(&format!("{window}.time_to_quorum"), "pbft");
+        assert_eq!(quorum > 0.0, window != "follower_killed", "{window}");
+        assert!(
+            quorum <= value(&format!("{window}.time_to_redundancy"), "pbft"),
+            "{window}"
+        );
+    }
+    assert!(value("quorum_lost.time_to_redundancy", "plain pods") > 0.0);
+    assert!(read("quorum.svg").contains("leader killed, quorum lost"));
+    assert!(read("README.md").contains("| Quorum recovery, quorum lost: time to quorum"));
 }
 
 /// Finished trials are never run again: not after an interruption, not for a second report, not when more are asked for.
@@ -134,7 +177,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
         "| CPU-seconds ",
         "| Recovery: wrong answers",
         "Dependent expressions: With expressions whose parts",
-        "Recovery: When a worker was killed, the longest wait was ",
+        "Recovery: When a plain pod or a replica of the protocol direct was killed, the longest wait was ",
         "times the latencies of a burst on kind",
     ] {
         assert!(markdown.contains(part), "{part}: {markdown}");
@@ -147,7 +190,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
         .lines()
         .filter_map(|line| line.find("cannot tell"))
         .collect();
-    assert_eq!(verdicts, [verdicts[0]; 5], "{summary}");
+    assert_eq!(verdicts, [verdicts[0]; 7], "{summary}");
 }
 
 #[test]

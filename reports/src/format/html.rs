@@ -88,10 +88,15 @@ pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Err
 pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
     const LINE_HEIGHT: usize = 22;
     // The file uses the first drawing of each panel, which is the one for wide windows.
-    let width = chart
+    let panel_width = chart
         .panels
         .first()
         .map_or(0, |panel| panel.drawings[0].width as usize);
+    let panels_per_row = match chart.arrangement {
+        crate::chart::Arrangement::Columns => chart.panels.len().max(1),
+        _ => 1,
+    };
+    let width = panel_width * panels_per_row;
     // The legend starts below the title and wraps like text. `height` is the space used so far.
     let mut left = 0;
     let mut height = LINE_HEIGHT + 6;
@@ -107,9 +112,13 @@ pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
     }
     let mut panels = Vec::new();
     height += LINE_HEIGHT;
-    for panel in &chart.panels {
-        panels.push((height, panel));
-        height += LINE_HEIGHT + panel.drawings[0].height as usize;
+    for row in chart.panels.chunks(panels_per_row) {
+        panels.extend(
+            row.iter()
+                .enumerate()
+                .map(|(column, panel)| (column * panel_width, height, panel)),
+        );
+        height += LINE_HEIGHT + row[0].drawings[0].height as usize;
     }
     let (legend, panels) = (Value::from(Serde(&legend)), Value::from(Serde(&panels)));
     let values = context! { title, legend, panels, width, height, style => STYLE };

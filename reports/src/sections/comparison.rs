@@ -125,7 +125,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
 ///
 /// # Errors
 /// If it cannot be drawn, which is a bug.
-pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error> {
+fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error> {
     let system = sections_of_arms(arms, plugins);
     chart::overview(
         &valid_trials(arms, plugins),

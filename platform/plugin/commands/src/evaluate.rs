@@ -6,13 +6,13 @@
 use std::path::Path;
 
 use crate::evaluation::{
-    Remaining, Schedule, TOPICS, Topic, check_output_dir, format_estimate, venue_of, write_report_files,
+    Remaining, Schedule, TOPICS, Topic, card, check_output_dir, format_estimate, venue_of, write_report_files,
 };
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
 use tally_platform_reports::{Evaluation, Venue, evaluation_summary};
 use tally_platform_target::Location;
-use tally_platform_target::deploy::{Arm, Bundle};
+use tally_platform_target::deploy::{Arm, Bundle, ClusterTarget};
 use tally_runner::run::{Interrupt, Settings};
 
 use crate::args::Evaluate;
@@ -23,8 +23,12 @@ use tally_commands::Global;
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
-    let is_selected =
-        |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
+    let is_selected = |topic: &&Topic| {
+        let selects = |name: &String| {
+            name == topic.name || (name == card::NAME && card::TOPIC_NAMES.contains(&topic.name))
+        };
+        args.only.is_empty() || args.only.iter().any(selects)
+    };
     let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
@@ -40,7 +44,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return Exit::BadInput;
     }
 
-    let schedule = match Schedule::new(&topics, target, args.trials, &global.runs_dir) {
+    let mut schedule = match Schedule::new(&topics, target, args.trials, &global.runs_dir) {
         Ok(schedule) => schedule,
         Err(problem) => {
             output.error(&problem, None);
@@ -61,7 +65,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         );
         return Exit::Pass;
     }
-    let output_dir = out_flag(args).unwrap_or(schedule.root());
+    let output_dir = &out_flag(args).unwrap_or(schedule.root()).to_owned();
     if let Err(exit) = check_output_dir(&topics, venue_of(target), output_dir, output) {
         return exit;
     }
@@ -73,14 +77,9 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return Exit::Environment;
     }
 
-    let cluster_arms = unfinished_cluster_arms(&remaining);
-    let cluster = if cluster_arms.is_empty() {
-        None
-    } else {
-        match install_for_runs(bundle, &args.target, &args.cluster, &cluster_arms, output) {
-            Ok(cluster) => Some(cluster),
-            Err(exit) => return exit,
-        }
+    let cluster = match prepare_cluster(bundle, args, &mut schedule, output) {
+        Ok(cluster) => cluster,
+        Err(exit) => return exit,
     };
 
     // This launches the trials. `Arm::Own` is only a default: each arm gets a copy with its own value from `for_arm`.
@@ -115,14 +114,40 @@ fn out_flag(args: &Evaluate) -> Option<&Path> {
     args.into.as_deref()
 }
 
-/// The arms of the topics that still have trials to run on a cluster. Only these need to be installed.
-fn unfinished_cluster_arms(remaining: &[Remaining]) -> Vec<Arm> {
-    remaining
+/// Installs what the missing trials need; none if they need no cluster.
+fn prepare_cluster(
+    bundle: Bundle,
+    args: &Evaluate,
+    schedule: &mut Schedule,
+    output: &Output,
+) -> Result<Option<ClusterTarget>, Exit> {
+    let remaining = schedule.remaining();
+    let unfinished = remaining
         .iter()
-        .filter(|progress| progress.finished_trials < progress.trials && progress.venue == Venue::Cluster)
-        .flat_map(|progress| &progress.arms)
-        .map(|label| Arm::of_label(label))
-        .collect()
+        .filter(|progress| progress.finished_trials < progress.trials && progress.venue == Venue::Cluster);
+    let arms = unfinished.flat_map(|progress| {
+        progress
+            .arms
+            .iter()
+            .map(|label| (progress.topic, Arm::of_label(label)))
+    });
+    // A cluster without resource metrics can run the other topics, so that ends only an evaluation that names its topics.
+    let (optional, required): (Vec<_>, Vec<_>) =
+        arms.partition(|(_, arm)| *arm == Arm::HpaCpuSized && args.only.is_empty());
+    let required: Vec<Arm> = required.into_iter().map(|(_, arm)| arm).collect();
+    if required.is_empty() {
+        return Ok(None);
+    }
+
+    let cluster = install_for_runs(bundle, &args.target, &args.cluster, &required, output)?;
+    for (topic, arm) in optional {
+        let prepared = arm.prepare(&cluster, &tally_trial::Foreground::new(output.progress()));
+        if let Err(problem) = prepared {
+            output.note(&format!("The topic `{topic}` is left out: {problem}"));
+            schedule.skip(topic);
+        }
+    }
+    Ok(Some(cluster))
 }
 
 /// Prints what will run and how long it will take.

@@ -23,13 +23,14 @@ use tally_platform_reports::{
     Evaluation, EvaluationSection, Recovery, Venue, evaluation_html, evaluation_markdown, evaluation_metrics,
 };
 use tally_platform_target::Location;
+use tally_platform_target::deploy::are_cpu_weights_off;
 
 use tally_runner::comparison::{
     ComparisonPlan, PAGE, count_finished_trials, link, resume_all, write_comparison,
 };
 use tally_runner::run::{Interrupt, Settings};
 pub(crate) use topic::Topic;
-pub(crate) use topics::TOPICS;
+pub(crate) use topics::{TOPICS, card};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_OVERHEAD: Duration = Duration::from_secs(30);
@@ -76,9 +77,15 @@ impl Schedule {
         runs_dir: &Path,
     ) -> Result<Self, String> {
         let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(venue_of(target), trials)?));
+        // Trials with the weights must not be resumed without them.
+        let suffix = if target == Location::Kind && are_cpu_weights_off() {
+            "-unweighted"
+        } else {
+            ""
+        };
         Ok(Self {
             venue: venue_of(target),
-            root: runs_dir.join(format!("evaluation-{}", target.name())),
+            root: runs_dir.join(format!("evaluation-{}{suffix}", target.name())),
             plans: topics.iter().map(plan).collect::<Result<_, String>>()?,
         })
     }
@@ -86,6 +93,11 @@ impl Schedule {
     /// Where the trials are recorded.
     pub(crate) fn root(&self) -> &Path {
         &self.root
+    }
+
+    /// Leaves out the topic with this name.
+    pub(crate) fn skip(&mut self, name: &str) {
+        self.plans.retain(|(topic, _)| topic.name != name);
     }
 
     /// What is left to run.
@@ -154,7 +166,7 @@ impl Schedule {
             let is_usable = is_complete && !interrupt.is_set();
             let Some(directory) = result.directory.filter(|_| is_usable) else {
                 // Only the finished comparison tells the baseline's expected wrong answers from a violation.
-                let unfinished_exit = if topic.is_recovery() && result.exit == Exit::Unsafe {
+                let unfinished_exit = if topic.has_liar() && result.exit == Exit::Unsafe {
                     exit.worse(interrupt.exit().unwrap_or(Exit::Inconclusive))
                 } else {
                     worst
@@ -164,7 +176,7 @@ impl Schedule {
 
             match self.section(topic, plan, &directory, output_dir) {
                 Ok(section) => {
-                    exit = if result.exit == Exit::Unsafe && topic.is_recovery() {
+                    exit = if result.exit == Exit::Unsafe && topic.has_liar() {
                         // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
                         worst_recovery_exit(exit, &section)
                     } else {
@@ -191,7 +203,7 @@ impl Schedule {
     ) -> Result<EvaluationSection, String> {
         let (mut comparison, arms) = write_comparison(&self.root, directory)?;
         // The evaluation's own metrics replace the general ones with the same key.
-        for metric in evaluation_metrics(&arms) {
+        for metric in evaluation_metrics(&arms, topic.metric_keys) {
             comparison.numbers.retain(|other| other.key != metric.key);
             comparison.numbers.push(metric);
         }
@@ -213,7 +225,7 @@ impl Schedule {
             title: topic.title,
             situation: topic.situation,
             baseline: topic.baseline,
-            second_baseline: topic.second_baseline,
+            other_baselines: topic.other_baselines,
             method: topic.describe_method(self.venue),
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),
@@ -345,7 +357,7 @@ mod tests {
     fn a_lying_worker_excuses_only_the_expectation_about_wrong_answers() {
         let plan = TOPICS
             .iter()
-            .find(|topic| topic.is_recovery())
+            .find(|topic| topic.has_liar())
             .unwrap()
             .plan(Venue::Cluster, None)
             .unwrap();

@@ -53,6 +53,11 @@ fn live_baseline(arm: &Arm) -> Option<LiveBaseline> {
     LiveBaseline::from_label(&arm.label)
 }
 
+/// Whether only the kubelet repairs the workers of `arm`.
+pub(crate) fn is_deployment(arm: &Arm) -> bool {
+    live_baseline(arm).is_some()
+}
+
 /// The value to show for `platform.scaler`.
 pub(crate) fn scaler_setting(scaler: &Value, arm: Option<&Arm>) -> String {
     match arm.and_then(live_baseline) {

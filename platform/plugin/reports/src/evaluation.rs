@@ -1,11 +1,13 @@
 //! The evaluation: several comparisons of the platform with its Kubernetes baselines, as one report.
 
+mod conditions;
+mod picture;
 mod section;
 
 use tally_reports::{Comparison, Detail, Document, Error, Options, Table, Text};
 
 use crate::simulation_error::SimulationError;
-pub use section::{EvaluationSection, SecondBaseline, Venue};
+pub use section::{EvaluationSection, OtherBaseline, Venue};
 use section::{PLUGINS, text_split_by_sentence};
 
 const INTRODUCTION: &str = "Tally's platform runs small tasks on workers that it scales and repairs itself. This report compares it \
@@ -102,7 +104,7 @@ impl Evaluation {
             doc.paragraph(origin);
         }
         doc.paragraph(
-            "Values are medians over the trials. A difference is estimated from pairs of trials that had the same requests, so it need \
+            "Values are medians over the trials, unless they are called totals or added up. A difference is estimated from pairs of trials that had the same requests, so it need \
              not equal the ratio of the medians. Its 95 % interval is in brackets, and needs six pairs.",
         );
         doc.paragraph(

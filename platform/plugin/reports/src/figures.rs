@@ -3,14 +3,17 @@
 //! The evaluation is the report that compares Tally's platform with Kubernetes. These metrics need a run's settings
 //! or files, or appear only there. An arm is one of the configurations that are compared.
 
+pub(crate) mod burst;
+pub(crate) mod critical_path;
+
 use std::collections::BTreeMap;
 
-use tally_history::{Function, Metric, RunReader, Window, window_name};
+use tally_history::{Function, Metric, RunReader, TrialReader, Window, window_name};
 use tally_model::PlatformConfig;
 use tally_platform_history::{
     HistoryLine, KIND_TARGET, LayerSample, Operation, PlatformHistory, PlatformScaling,
 };
-use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport, Unit};
+use tally_reports::{Arm, ComparedMetric, ComparedRun, Comparison, MetricResult, Text, TrialReport, Unit};
 
 use crate::metrics::{events, scaling};
 use crate::settings::StoredSettings;
@@ -53,20 +56,112 @@ const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
     ),
 ];
 
-/// The costs, the first reaction and the longest waits of arms whose runs have one trial each, in the order of their pairs.
-pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 8] {
-    FIGURES.map(|(key, name, unit, compute)| {
-        let value_of_run = |run: &ComparedRun| {
-            let valid_trial = run
-                .report
-                .trials
-                .first()
-                .filter(|trial| trial.validity().is_valid())?;
-            compute(run, valid_trial)
-        };
-        let values = arms.iter().map(|arm| arm.runs.iter().map(value_of_run).collect());
-        compare_paired(key, name, unit, values.collect())
-    })
+/// The metrics that have a meaning only in some topics.
+const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 6] = [
+    (
+        "warm_pods",
+        "pods before the burst",
+        Unit::Count,
+        burst::warm_pods,
+    ),
+    (
+        "until_ordered",
+        "scaling reaction until pods are ordered",
+        Unit::Nanoseconds,
+        burst::until_ordered,
+    ),
+    (
+        "until_serving",
+        "scaling reaction until a new pod serves",
+        Unit::Nanoseconds,
+        burst::until_serving,
+    ),
+    (
+        "until_released",
+        "scaling reaction until they are released",
+        Unit::Nanoseconds,
+        burst::until_released,
+    ),
+    (
+        "critical_path_p99",
+        "p99 critical path",
+        Unit::Nanoseconds,
+        critical_path::length_p99,
+    ),
+    (
+        "beyond_critical_path_p99",
+        "p99 latency beyond the critical path",
+        Unit::Nanoseconds,
+        critical_path::excess_p99,
+    ),
+];
+
+/// The costs, the first reaction and the longest waits of arms whose runs have one trial each, in the order of their pairs,
+/// and the further metrics that `keys` name.
+pub fn evaluation_metrics(arms: &[Arm], keys: &[&str]) -> Vec<MetricResult> {
+    let requested = FIGURES_ON_REQUEST
+        .into_iter()
+        .filter(|(key, ..)| keys.contains(key));
+    FIGURES
+        .into_iter()
+        .chain(requested)
+        .map(|(key, name, unit, compute)| {
+            let value_of_run = |run: &ComparedRun| {
+                let valid_trial = run
+                    .report
+                    .trials
+                    .first()
+                    .filter(|trial| trial.validity().is_valid())?;
+                compute(run, valid_trial)
+            };
+            let values = arms.iter().map(|arm| arm.runs.iter().map(value_of_run).collect());
+            compare_paired(key, name, unit, values.collect())
+        })
+        .collect()
+}
+
+/// The median on an arm. If only some trials have a value, it says so: the others may be the slow ones.
+pub(crate) fn show_median(metric: &MetricResult, arm: usize) -> String {
+    let values = &metric.arms[arm].values;
+    let median = metric.show_median(arm);
+    match values.iter().flatten().count() {
+        observed if observed == 0 || observed == values.len() => median,
+        observed => format!("{median} (in {observed} of {} trials)", values.len()),
+    }
+}
+
+/// A table row of an arm beside the first, with `prefix` before the metric's name; none if neither has a value.
+pub(crate) fn difference_row(prefix: &str, metric: &MetricResult, arm: usize) -> Option<Vec<Text>> {
+    let mut row = Comparison::difference_row(metric, arm)?;
+    let cells = [
+        format!("{prefix}{}", metric.name),
+        show_median(metric, 0),
+        show_median(metric, arm),
+    ];
+    row.splice(..cells.len(), cells.map(Text::from));
+    Some(row)
+}
+
+/// The files of a run's only trial.
+pub(crate) fn trial_files(run: &ComparedRun) -> Option<TrialReader> {
+    let run = RunReader::open(&run.directory, &run.directory.display().to_string()).ok()?;
+    run.trials().ok()?.into_iter().next()
+}
+
+/// The requests of a run's only trial.
+pub(crate) fn requests(run: &ComparedRun) -> Option<Vec<Operation>> {
+    let (lines, _) = PlatformHistory::lines(&trial_files(run)?).ok()?;
+    let requests = lines.into_iter().filter_map(|line| match line {
+        HistoryLine::Op(request) => Some(request),
+        _ => None,
+    });
+    Some(requests.collect())
+}
+
+fn p99(mut values: Vec<u64>) -> Option<f64> {
+    values.sort_unstable();
+    let rank = (values.len() * 99).div_ceil(100);
+    Some(values[rank.checked_sub(1)?] as f64)
 }
 
 /// Compares the values of each arm with those of the first, trial by trial.
@@ -87,12 +182,12 @@ pub(crate) fn metric_sentence(situation: &str, metric: &MetricResult, baseline: 
     format!(
         "{situation}, the {} was {} on Tally's platform and {} with {baseline}.",
         metric.name,
-        metric.show_median(1),
-        metric.show_median(0)
+        show_median(metric, 1),
+        show_median(metric, 0)
     )
 }
 
-fn platform_config(run: &ComparedRun) -> Option<PlatformConfig> {
+pub(crate) fn platform_config(run: &ComparedRun) -> Option<PlatformConfig> {
     StoredSettings::decode(&run.settings).platform_config()
 }
 
@@ -158,20 +253,7 @@ fn quiet_p99(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     if platform_config(run)?.functions.is_empty() {
         return None;
     }
-    let readers = RunReader::open(&run.directory, &run.directory.display().to_string())
-        .ok()?
-        .trials()
-        .ok()?;
-    let (lines, _) = PlatformHistory::lines(readers.first()?).ok()?;
-    let requests = lines.into_iter().filter_map(|line| match line {
-        HistoryLine::Op(request) => Some(request),
-        _ => None,
-    });
-
-    let mut latencies = quiet_latencies(requests.collect(), trial.measure_phase()?);
-    latencies.sort_unstable();
-    let rank = (latencies.len() * 99).div_ceil(100);
-    Some(latencies[rank.checked_sub(1)?] as f64)
+    p99(quiet_latencies(requests(run)?, trial.measure_phase()?))
 }
 
 /// The latencies of the measured requests that were the first of their load, or the first for [`QUIET_TIME`]. One that

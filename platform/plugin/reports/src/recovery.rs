@@ -4,13 +4,17 @@
 //! The measure phase of each trial is split into windows: first the control, which has no fault, then one window per
 //! fault. A victim is the process that a fault hits. A liar is a process that a fault makes return wrong results.
 
+mod repair;
 mod trial;
 
 use serde::Serialize;
 use tally_reports::{Arm, Comparison, Document, MetricResult, Table, Text, Unit, named_row, unit};
 
-use crate::figures::{compare_paired, metric_sentence};
+use crate::arms::is_deployment;
+use crate::figures::{compare_paired, difference_row, metric_sentence, show_median};
 use crate::settings::StoredSettings;
+pub(crate) use repair::downtimes;
+pub(crate) use trial::is_wrong;
 use trial::{Trial, WindowResult};
 
 /// The key and name of a duration, and its value in a window.
@@ -18,6 +22,7 @@ type Measure = (&'static str, &'static str, fn(&WindowResult) -> Option<u64>);
 
 const OUTAGE: Measure = ("outage", "longest wait", |window| window.outage);
 const PAUSE: Measure = ("pause", "pause in responses", |window| window.pause);
+const QUORUM: Measure = ("time_to_quorum", "time to quorum", |window| window.time_to_quorum);
 const REDUNDANCY: Measure = ("time_to_redundancy", "time to full redundancy", |window| {
     window.time_to_redundancy
 });
@@ -26,11 +31,12 @@ const REDUNDANCY: Measure = ("time_to_redundancy", "time to full redundancy", |w
 const CONTROL: usize = 0;
 const FIRST_FAULT: usize = 1;
 
-const DEFINITIONS: [&str; 4] = [
+const DEFINITIONS: [&str; 5] = [
     "The longest wait is that of the slowest request of the window; in the control, that is ordinary latency. ",
     "The pause is the longest time without any response. ",
-    "Full redundancy is back when a new process takes part in place of the victim; a victim that is not replaced within its window has no such time. ",
-    "Victims and wrong answers are totals over all trials, and each interval covers 95 % on its own.",
+    "The time to quorum ends when a PBFT set can certify answers again: it has a worker, and 2f+1 replicas in a view. ",
+    "Full redundancy is back when a new process takes part in place of each victim; a victim that is not replaced before the next window has no such time. ",
+    "Each interval covers 95 % on its own.",
 ];
 
 /// The recovery of two arms. Every pair of values has the baseline first.
@@ -40,6 +46,11 @@ pub struct Recovery {
     pod_seconds: MetricResult,
     /// The control, then the faults.
     windows: Vec<ComparedWindow>,
+    /// Accepted requests without an outcome, over all trials.
+    lost: [u64; 2],
+    /// The lost and the wrong answers of each trial.
+    #[serde(skip)]
+    per_trial: [MetricResult; 2],
     #[serde(skip)]
     exit_codes: Vec<u8>,
 }
@@ -49,6 +60,7 @@ struct ComparedWindow {
     name: String,
     outage: MetricResult,
     pause: MetricResult,
+    time_to_quorum: MetricResult,
     time_to_redundancy: MetricResult,
     /// For each arm, outage and pause compared with its own control.
     against_control: [[MetricResult; 2]; 2],
@@ -76,16 +88,14 @@ fn compare_windows((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -
 }
 
 fn metric_row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
-    let mut row = Comparison::difference_row(metric, 1)?;
-    row[0] = format!("{prefix}: {}", metric.name).into();
+    let mut row = difference_row(&format!("{prefix}: "), metric, 1)?;
+    if metric.key == QUORUM.0 {
+        row[1] = "needs none".into();
+        if metric.median(1) == Some(0.0) {
+            row[2] = "not lost".into();
+        }
+    }
     Some(row)
-}
-
-fn total_row(prefix: &str, name: &str, [baseline, platform]: [String; 2]) -> Vec<Text> {
-    named_row(
-        format!("{prefix}: {name}"),
-        [baseline, platform, String::new(), String::new()],
-    )
 }
 
 impl ComparedWindow {
@@ -98,6 +108,7 @@ impl ComparedWindow {
             name: name.replace('-', " "),
             outage: between_arms(OUTAGE),
             pause: between_arms(PAUSE),
+            time_to_quorum: between_arms(QUORUM),
             time_to_redundancy: between_arms(REDUNDANCY),
             against_control: arms.map(|trials| {
                 [OUTAGE, PAUSE].map(|measure| compare_windows(measure, [(trials, CONTROL), (trials, index)]))
@@ -109,30 +120,29 @@ impl ComparedWindow {
         }
     }
 
-    const fn times(&self) -> [&MetricResult; 3] {
-        [&self.outage, &self.pause, &self.time_to_redundancy]
+    const fn times(&self) -> [&MetricResult; 4] {
+        [
+            &self.outage,
+            &self.pause,
+            &self.time_to_quorum,
+            &self.time_to_redundancy,
+        ]
     }
 
-    /// The table rows of this window. With `is_summarized`, the longest wait and the wrong answers are left out,
-    /// because the summary shows them. Replaced victims are listed only if some were not replaced.
-    fn rows(&self, is_summarized: bool) -> Vec<Vec<Text>> {
-        let prefix = &self.name;
-        let times = self.times().into_iter().skip(usize::from(is_summarized));
-
-        let mut rows: Vec<_> = times.filter_map(|metric| metric_row(prefix, metric)).collect();
+    /// Its rows in the table of totals. Replaced victims are listed only if some were not replaced.
+    fn totals(&self) -> Vec<Vec<Text>> {
+        let mut rows = Vec::new();
         if self.replaced != self.victims {
             let shares = [0, 1].map(|arm| format!("{} of {}", self.replaced[arm], self.victims[arm]));
-            rows.push(total_row(prefix, "victims replaced", shares));
+            rows.push(named_row(format!("{}: victims replaced", self.name), shares));
         }
-        if !is_summarized {
-            rows.extend(self.wrong_answers_row(prefix));
+        if self.has_liar || self.wrong != [0; 2] {
+            rows.push(named_row(
+                format!("{}: wrong answers", self.name),
+                self.wrong.map(unit::count),
+            ));
         }
         rows
-    }
-
-    fn wrong_answers_row(&self, prefix: &str) -> Option<Vec<Text>> {
-        (self.has_liar || self.wrong != [0; 2])
-            .then(|| total_row(prefix, "wrong answers", self.wrong.map(unit::count)))
     }
 }
 
@@ -152,7 +162,8 @@ impl Recovery {
             arm.runs
                 .iter()
                 .map(|run| {
-                    Trial::read(run, &faults, broken_by_lies).map_err(|error| format!("{}: {error}", run.id))
+                    Trial::read(run, &faults, broken_by_lies, is_deployment(arm))
+                        .map_err(|error| format!("{}: {error}", run.id))
                 })
                 .collect()
         };
@@ -161,7 +172,19 @@ impl Recovery {
         let names = std::iter::once("no fault").chain(faults.iter().map(String::as_str));
         let costs: [Vec<Option<f64>>; 2] =
             trials.map(|trials| trials.iter().map(|trial| trial.pod_seconds).collect());
+        let per_trial = |key, name, count: fn(&Trial) -> u64| {
+            let counts: [Vec<Option<f64>>; 2] =
+                trials.map(|trials| trials.iter().map(|trial| Some(count(trial) as f64)).collect());
+            compare_paired(key, name, Unit::Count, counts.into())
+        };
         Ok(Self {
+            lost: trials.map(|trials| trials.iter().map(|trial| trial.lost).sum()),
+            per_trial: [
+                per_trial("lost", "lost answers in a trial", |trial| trial.lost),
+                per_trial("wrong", "wrong answers in a trial", |trial| {
+                    trial.windows.iter().map(|window| window.wrong).sum()
+                }),
+            ],
             arms: [baseline.label.clone(), platform.label.clone()],
             pod_seconds: compare_paired(
                 "pod_seconds",
@@ -186,13 +209,34 @@ impl Recovery {
         &self.exit_codes
     }
 
-    /// What clients saw of the first fault, and of all of them, in plain sentences.
+    /// The last window, if it is one in which a quorum had to be regained.
+    fn lost_quorum(&self) -> Option<&ComparedWindow> {
+        self.windows
+            .last()
+            .filter(|window| window.time_to_quorum.median(1).is_some())
+    }
+
+    /// What clients saw of the first fault and of a lost quorum, in plain sentences.
     pub(crate) fn finding(&self, situation: &str, baseline: &str) -> Option<String> {
-        let [baseline_wrong, platform_wrong] = self.wrong_answers();
-        let first = metric_sentence(situation, &self.windows.get(FIRST_FAULT)?.outage, baseline);
-        Some(format!(
-            "{first} Under all faults together, clients got {platform_wrong} wrong answers against {baseline_wrong}."
-        ))
+        let mut text = metric_sentence(situation, &self.windows.get(FIRST_FAULT)?.outage, baseline);
+        if let Some(window) = self.lost_quorum() {
+            text += &format!(
+                " When the quorum was lost, it was {} against {}, and a new set served after {}.",
+                show_median(&window.outage, 1),
+                show_median(&window.outage, 0),
+                show_median(&window.time_to_quorum, 1)
+            );
+        }
+        Some(text)
+    }
+
+    /// A median would hide a loss in a single trial.
+    pub(crate) fn totals_sentence(&self) -> String {
+        let [baseline_wrong, wrong] = self.wrong_answers();
+        let [baseline_lost, lost] = self.lost.map(unit::count);
+        format!(
+            "Added up over all trials, clients got {wrong} wrong answers against {baseline_wrong}, and lost {lost} against {baseline_lost}."
+        )
     }
 
     fn wrong_answers(&self) -> [String; 2] {
@@ -201,13 +245,27 @@ impl Recovery {
 
     /// Its rows in the summary of an evaluation.
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
-        let faults = self.windows.iter().skip(FIRST_FAULT);
-        let mut rows: Vec<_> = faults
-            .filter_map(|window| metric_row(&format!("{title}, {}", window.name), &window.outage))
-            .collect();
-
-        rows.push(total_row(title, "wrong answers", self.wrong_answers()));
-        rows
+        let waits = self
+            .windows
+            .iter()
+            .skip(FIRST_FAULT)
+            .map(|window| (window, &window.outage));
+        let repairs = self.lost_quorum().into_iter().flat_map(|window| {
+            [
+                (window, &window.time_to_quorum),
+                (window, &window.time_to_redundancy),
+            ]
+        });
+        let times = waits
+            .chain(repairs)
+            .filter_map(|(window, metric)| metric_row(&format!("{title}, {}", window.name), metric));
+        times
+            .chain(
+                self.per_trial
+                    .iter()
+                    .filter_map(|metric| metric_row(title, metric)),
+            )
+            .collect()
     }
 
     /// The times of all windows, each with the name of its window.
@@ -218,17 +276,25 @@ impl Recovery {
     }
 
     /// Writes the tables. Several arms may be compared with one baseline: only the first comparison (`is_first`)
-    /// explains the terms and shows the effects on the baseline, and it omits the rows that the summary has.
+    /// explains the terms and shows the effects on the baseline.
     pub(crate) fn write(&self, doc: &mut Document, is_first: bool) {
         if is_first {
             doc.paragraph(DEFINITIONS.into_iter().fold(Text::default(), Text::then));
         }
         let rows = self
-            .windows
-            .iter()
-            .enumerate()
-            .flat_map(|(index, window)| window.rows(is_first && index != CONTROL));
+            .times()
+            .filter_map(|(window, metric)| metric_row(window, metric));
         doc.table(Comparison::differences_table(&self.arms[0], &self.arms[1], rows));
+        let totals = [
+            named_row("lost answers", self.lost.map(unit::count)),
+            named_row("wrong answers", self.wrong_answers()),
+        ];
+        doc.table(Table::new(
+            ["total of all trials", &self.arms[0], &self.arms[1]],
+            totals
+                .into_iter()
+                .chain(self.windows.iter().flat_map(ComparedWindow::totals)),
+        ));
 
         for (arm, label) in self.arms.iter().enumerate().skip(usize::from(!is_first)) {
             doc.paragraph(format!(

@@ -31,6 +31,8 @@ pub(crate) struct StoredSettings {
     pub(crate) is_service: bool,
     /// The planned faults, in the order of the experiment file.
     pub(crate) fault_names: Vec<String>,
+    /// When the first load that is a burst rises and falls, from the start of the measure phase.
+    pub(crate) burst: Option<[Duration; 2]>,
     /// The name of the scaling policy: `threshold`, `fixed-4`.
     pub(crate) scaler: String,
     pub(crate) protocol: Option<Protocol>,
@@ -47,6 +49,8 @@ struct StoredExperiment {
     service: Option<IgnoredAny>,
     #[serde(deserialize_with = "or_default")]
     faults: Vec<PlannedFault>,
+    #[serde(deserialize_with = "or_default")]
+    loads: Vec<PlannedLoad>,
     /// Kept whole, because settings that this release does not know are compared too.
     platform: Value,
 }
@@ -70,6 +74,22 @@ struct PlannedFault {
 }
 
 #[derive(Debug, Deserialize)]
+struct PlannedLoad {
+    pattern: PlannedPattern,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(tag = "pattern", rename_all = "lowercase")]
+enum PlannedPattern {
+    Burst {
+        at: Duration,
+        length: Duration,
+    },
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Debug, Deserialize)]
 struct ServiceTime {
     mean: Duration,
 }
@@ -86,6 +106,10 @@ impl StoredSettings {
         Self {
             is_service: experiment.service.is_some(),
             fault_names: experiment.faults.into_iter().map(|fault| fault.name).collect(),
+            burst: experiment.loads.iter().find_map(|load| match load.pattern {
+                PlannedPattern::Burst { at, length } => Some([at, at.saturating_add(length)]),
+                PlannedPattern::Other => None,
+            }),
             scaler: scaler_name(&platform.scaler),
             protocol: platform.protocol.as_deref().and_then(Protocol::from_name),
             replicas: platform.replicas,

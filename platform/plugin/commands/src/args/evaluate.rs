@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::evaluation::TOPICS;
+use crate::evaluation::{TOPICS, card};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
@@ -16,12 +16,12 @@ pub(crate) struct Evaluate {
     /// Trials of each arm; an interval needs six valid ones [default: 6, and 10 for scaling].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) trials: Option<u32>,
-    /// Only these topics; an existing README.md of the report keeps the others.
+    /// Only these topics; `card` stands for surge, dependent and quorum. An existing README.md of the report keeps the others.
     #[arg(
         long,
         value_name = "TOPIC,...",
         value_delimiter = ',',
-        value_parser = PossibleValuesParser::new(TOPICS.iter().map(|topic| topic.name))
+        value_parser = PossibleValuesParser::new([card::NAME].into_iter().chain(TOPICS.iter().map(|topic| topic.name)))
     )]
     pub(crate) only: Vec<String>,
     /// Write the report (evaluation.html, README.md and its charts) here instead of beside the trials.

@@ -8,11 +8,11 @@ use std::time::Duration;
 use tally_config::Experiment;
 use tally_model::sync_phase;
 use tally_platform_config::PlatformExperiment as _;
-use tally_platform_reports::{SecondBaseline, Venue};
+use tally_platform_reports::{OtherBaseline, Venue};
 use tally_runner::comparison::{Arm, ComparisonPlan};
 use tally_runner::run::seed;
 
-/// An arm's label, and the values that it changes. On a cluster, `hpa-queue` and `kubelet` in a label select Kubernetes objects.
+/// An arm's label, and the values that it changes. On a cluster, `hpa-queue`, `hpa-cpu` and `kubelet` in a label select Kubernetes objects.
 pub(super) type ArmSpec = (&'static str, &'static [(&'static str, &'static str)]);
 
 /// When the load `surge` of an experiment rises.
@@ -31,8 +31,8 @@ pub(crate) struct Topic {
     pub(super) situation: &'static str,
     /// What the first arm is, in that sentence.
     pub(super) baseline: &'static str,
-    /// What the third arm is, if it is a baseline too.
-    pub(super) second_baseline: Option<SecondBaseline>,
+    /// The later arms that are baselines too.
+    pub(super) other_baselines: &'static [OtherBaseline],
     /// What is run.
     pub(super) description: &'static str,
     /// The arms on a cluster. With `None`, the topic is simulated on every target.
@@ -56,6 +56,11 @@ pub(super) enum Question {
     Cost,
     /// The same under changing load.
     Scaling,
+    /// How soon pods are ordered, serve and are released.
+    Reaction,
+    /// What clients see of kills, and how soon they are repaired.
+    Repair,
+    /// The same, also for a member that hangs and one that lies.
     Recovery,
 }
 
@@ -70,6 +75,11 @@ pub(crate) struct Arms {
 impl Topic {
     /// Whether its faults are compared one by one.
     pub(super) fn is_recovery(&self) -> bool {
+        matches!(self.question, Question::Repair | Question::Recovery)
+    }
+
+    /// Whether its baseline is expected to give wrong answers.
+    pub(super) fn has_liar(&self) -> bool {
         self.question == Question::Recovery
     }
 
@@ -117,6 +127,10 @@ impl Topic {
             if venue == Venue::Simulation {
                 // The machine whose costs were fitted to a kind cluster.
                 changes.push(change("platform.cpus", 2));
+                if self.question == Question::Reaction {
+                    // The start of a pod on kind, fitted to the topic `burst`.
+                    changes.push(change("platform.start_delay", "2s"));
+                }
             }
 
             let pairs = (0..trials.unwrap_or(self.default_trials)).map(|pair| {
@@ -148,7 +162,7 @@ impl Topic {
         let mut changes = vec![change("seed", seed), change("trials", 1)];
 
         // The other venues delay the whole load by a part of the HPA's sync period. Here the surge moves instead.
-        if venue == Venue::Processes && self.question == Question::Scaling {
+        if venue == Venue::Processes && matches!(self.question, Question::Scaling | Question::Reaction) {
             let period = base_experiment.platform().scaling.hpa.period;
             let times = [
                 ("load.surge.at", SURGE_AT + sync_phase(period, seed)),

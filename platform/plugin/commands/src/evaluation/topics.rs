@@ -4,7 +4,9 @@
 //! (key, value) overrides, as for `--set`. KPA is Knative's autoscaler, and `kalman` and `threshold` are the platform's
 //! own policies.
 
-use tally_platform_reports::SecondBaseline;
+pub(crate) mod card;
+
+use tally_platform_reports::OtherBaseline;
 
 use super::functions;
 use super::topic::{ArmSpec, Arms, Question, Topic};
@@ -47,12 +49,14 @@ const KPA_PER_FUNCTION: ArmSpec = (
 );
 const POOL_FOR_TWENTY_FUNCTIONS: ArmSpec = (
     "kalman+shared",
-    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "5")],
+    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "3")],
 );
 const POOL_FOR_HUNDRED_FUNCTIONS: ArmSpec = (
     "kalman+shared",
-    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "25")],
+    &[(SCALER, "kalman"), SHARED_POOL, (MAX_SETS, "15")],
 );
+const DEPLOYMENT_MIN: (&str, &str) = (MIN_SETS, "2");
+const DEPLOYMENT_MAX: (&str, &str) = (MAX_SETS, "3");
 const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
 const BURST_MAX: (&str, &str) = (MAX_SETS, "3");
 const BURST_TARGET: (&str, &str) = (HPA_TARGET, "1");
@@ -106,10 +110,6 @@ const PBFT: ArmSpec = (
         ("fault.1.role", "leader"),
     ],
 );
-const WHOLE_AND_SPLIT: Arms = Arms {
-    all: &[("whole", &[("platform.dispatch", "whole")]), ("split", &[])],
-    description: "In the baseline one pod computes a whole expression, as a plain service behind a Kubernetes Service would.",
-};
 
 const LATENCY_AND_COST: &[&str] = &[
     "latency_p99",
@@ -141,13 +141,22 @@ const BURST_NUMBERS: &[&str] = &[
     "latency_p50",
     "success_rate",
 ];
-const SCALED_TO_ZERO: SecondBaseline = SecondBaseline {
+const SCALED_TO_ZERO: OtherBaseline = OtherBaseline {
+    arm: 2,
     name: "scaling to zero",
     metric_keys: &["quiet_p99", "pod_seconds"],
+};
+const ONE_DEPLOYMENT: OtherBaseline = OtherBaseline {
+    arm: 3,
+    name: "one shared Deployment",
+    metric_keys: &["latency_p99", "pod_seconds"],
 };
 
 /// All topics, in reading order.
 pub(crate) const TOPICS: &[Topic] = &[
+    card::SURGE,
+    card::DEPENDENT,
+    card::QUORUM,
     Topic {
         name: "functions",
         title: "Many functions",
@@ -155,12 +164,12 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: functions::twenty,
         situation: "With 20 functions, most of them rarely called",
         baseline: "a Deployment for each function",
-        second_baseline: Some(SCALED_TO_ZERO),
+        other_baselines: &[ONE_DEPLOYMENT, SCALED_TO_ZERO],
         description: "Twenty functions get 13 calls/s together. The busiest gets 10 a second, and eight get fewer than one a \
-            minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them, \
-            with at most a quarter as many pods as there are functions. One baseline \
-            keeps at least one pod for each function, and the other scales each to zero by a model of Knative's \
-            autoscaler. Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
+            minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them. One baseline \
+            keeps at least one pod for each function, the second scales each to zero by a model of Knative's \
+            autoscaler, and the third is one autoscaled Deployment for all. All arms were tuned alike on another load. \
+            Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
         cluster_arms: Some(Arms {
             all: &[
                 (
@@ -169,12 +178,30 @@ pub(crate) const TOPICS: &[Topic] = &[
                 ),
                 POOL_FOR_TWENTY_FUNCTIONS,
                 KPA_PER_FUNCTION,
+                (
+                    "hpa-queue+shared",
+                    &[
+                        (SCALER, "fixed-2"),
+                        SHARED_POOL,
+                        EAGER,
+                        DEPLOYMENT_MIN,
+                        DEPLOYMENT_MAX,
+                    ],
+                ),
             ],
             description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
                 pods of the second are created and probed by the platform, which is quicker than a Deployment.",
         }),
         modelled_arms: Some(Arms {
-            all: &[HPA_PER_FUNCTION, POOL_FOR_TWENTY_FUNCTIONS, KPA_PER_FUNCTION],
+            all: &[
+                HPA_PER_FUNCTION,
+                POOL_FOR_TWENTY_FUNCTIONS,
+                KPA_PER_FUNCTION,
+                (
+                    "hpa+shared",
+                    &[HPA_MODEL, SHARED_POOL, EAGER, DEPLOYMENT_MIN, DEPLOYMENT_MAX],
+                ),
+            ],
             description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
         }),
         default_trials: TRIALS,
@@ -188,12 +215,20 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: functions::hundred,
         situation: "With 100 functions, most of them rarely called",
         baseline: "a Deployment for each function",
-        second_baseline: Some(SCALED_TO_ZERO),
+        other_baselines: &[ONE_DEPLOYMENT, SCALED_TO_ZERO],
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
-            one. The pool may grow five times as large.",
+            one. The pool and the shared Deployment are five times as large.",
         cluster_arms: None,
         modelled_arms: Some(Arms {
-            all: &[HPA_PER_FUNCTION, POOL_FOR_HUNDRED_FUNCTIONS, KPA_PER_FUNCTION],
+            all: &[
+                HPA_PER_FUNCTION,
+                POOL_FOR_HUNDRED_FUNCTIONS,
+                KPA_PER_FUNCTION,
+                (
+                    "hpa+shared",
+                    &[HPA_MODEL, SHARED_POOL, EAGER, (MIN_SETS, "10"), (MAX_SETS, "15")],
+                ),
+            ],
             description: "This topic runs in virtual time on every target, against models of both autoscalers.",
         }),
         default_trials: TRIALS,
@@ -207,7 +242,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: || include_str!("burst.toml").to_owned(),
         situation: "When the load jumped from 4 to 140 requests/s and each worker held one task",
         baseline: "a tuned Kubernetes autoscaler",
-        second_baseline: None,
+        other_baselines: &[],
         description: "The load rises from 4 to 140 requests/s for 35 s, over four operations of 70 ms each, and is then quiet \
             for a minute. Every pod has one slot, and no arm has replicas. The kalman policy and the autoscaler were \
             tuned on another burst, the autoscaler also in the number of its Deployments. The fixed capacity \
@@ -257,7 +292,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: || include_str!("slots.toml").to_owned(),
         situation: "When each worker held 16 tasks in the same burst",
         baseline: "one Deployment of the same workers",
-        second_baseline: None,
+        other_baselines: &[],
         description: "The burst of 140 requests/s meets workers with 16 slots. Its tasks only wait, and keep ten slots busy, \
             so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
         cluster_arms: Some(Arms {
@@ -276,29 +311,13 @@ pub(crate) const TOPICS: &[Topic] = &[
         metrics_in_summary: 1,
     },
     Topic {
-        name: "dependent",
-        title: "Dependent expressions",
-        question: Question::Latency,
-        source: || include_str!("dependent.toml").to_owned(),
-        situation: "With expressions whose parts depend on each other",
-        baseline: "one worker for each whole expression",
-        second_baseline: None,
-        description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
-            splits an expression into tasks and runs the independent ones in parallel.",
-        cluster_arms: Some(WHOLE_AND_SPLIT),
-        modelled_arms: Some(WHOLE_AND_SPLIT),
-        default_trials: TRIALS,
-        metric_keys: LATENCY_AND_COST,
-        metrics_in_summary: 1,
-    },
-    Topic {
         name: "scaling",
         title: "Scaling reaction",
         question: Question::Scaling,
         source: || include_str!("scaling.toml").to_owned(),
         situation: "When the load on one operation jumped from 4 to 45 requests/s",
         baseline: "an eager Kubernetes autoscaler",
-        second_baseline: None,
+        other_baselines: &[],
         description: "The load on one operation of 50 ms rises from 4 to 45 requests/s. The reaction lasts from the onset of \
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
@@ -336,7 +355,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: || include_str!("idle.toml").to_owned(),
         situation: "With bursts between long silences",
         baseline: "KEDA",
-        second_baseline: None,
+        other_baselines: &[],
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -362,7 +381,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: || include_str!("trace.toml").to_owned(),
         situation: "On a production trace",
         baseline: "a tuned Kubernetes autoscaler",
-        second_baseline: None,
+        other_baselines: &[],
         description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
             as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -386,7 +405,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         source: || include_str!("cold.toml").to_owned(),
         situation: "At the first call of a function",
         baseline: "a Deployment that is scaled up from zero",
-        second_baseline: None,
+        other_baselines: &[],
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
         cluster_arms: Some(Arms {
@@ -405,11 +424,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         title: "Recovery",
         question: Question::Recovery,
         source: || include_str!("recovery.toml").to_owned(),
-        situation: "When a worker was killed",
+        situation: "When a plain pod or a replica of the protocol direct was killed",
         baseline: "two plain pods",
-        second_baseline: None,
+        other_baselines: &[],
         description: "Under 35 requests/s, each trial has a window of 12 s without a fault, the control, and then one for \
-            each fault: a member is killed (F1), hangs for 8 s (F2), and lies for 8 s (F3). Each arm is one shared \
+            each fault: a member is killed, hangs for 8 s, and lies for 8 s. Each arm is one shared \
             pool: the baseline has two plain pods, and direct has one set of three \
             replicas. Every replica spends the service time, so direct has half the capacity of the baseline. No arm \
             has a spare. All have Tally's gateway, queues and scheduler, which sends a task elsewhere when a \
@@ -485,10 +504,12 @@ mod tests {
         });
         let expected = [
             Some(Sets::ScaledByDepth(1)),
+            Some(Sets::Managed),
+            Some(Sets::Deployed(5)),
+            Some(Sets::ScaledByDepth(1)),
             None,
             Some(Sets::ScaledByDepth(1)),
             Some(Sets::ScaledByDepth(16)),
-            Some(Sets::Managed),
             Some(Sets::ScaledByDepth(1)),
             None,
             None,
@@ -498,18 +519,22 @@ mod tests {
         assert_eq!(objects.collect::<Vec<_>>(), expected);
     }
 
+    /// A longer table would be cut in Markdown.
     #[test]
-    fn the_summary_has_at_most_fifteen_rows() {
+    fn the_summary_has_at_most_forty_rows() {
         let rows = TOPICS.iter().map(|topic| {
             let faults = topic.plan(Venue::Cluster, Some(1)).unwrap().experiments[0][0]
                 .faults
                 .len();
-            let second = topic.second_baseline.filter(|_| topic.metrics_in_summary > 0);
+            let others = topic
+                .other_baselines
+                .iter()
+                .filter(|_| topic.metrics_in_summary > 0);
             topic.metrics_in_summary
-                + second.map_or(0, |second| second.metric_keys.len())
+                + others.map(|other| other.metric_keys.len()).sum::<usize>()
                 + faults
-                + usize::from(topic.is_recovery())
+                + 4 * usize::from(topic.is_recovery())
         });
-        assert!(rows.sum::<usize>() <= 15);
+        assert!(rows.sum::<usize>() <= 40);
     }
 }

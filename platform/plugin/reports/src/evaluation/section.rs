@@ -6,10 +6,12 @@
 use tally_reports::chart::{Chart, latency_against_cost};
 use tally_reports::{
     Arm, Comparison, Document, Error, Estimate, Layout, MetricResult, Plugins, Table, Text, named_row,
-    overview_chart, to_svg, unit,
+    to_svg, unit,
 };
 
-use crate::figures::{compare_paired, metric_sentence};
+use super::conditions::CpuWeights;
+use super::picture::{picture, typical_pair};
+use crate::figures::{compare_paired, difference_row, metric_sentence, show_median};
 use crate::recovery::Recovery;
 use crate::sections::Platform;
 
@@ -18,13 +20,13 @@ pub(super) const PLUGINS: Plugins<'static> = &[&Platform];
 const BASELINE_ARM: usize = 0;
 /// The index of the arm that the summary compares with the baseline.
 const PLATFORM_ARM: usize = 1;
-/// The index of the arm that is the second baseline, if there is one.
-const SECOND_BASELINE_ARM: usize = 2;
 const POD_SECONDS: &str = "pod_seconds";
 
 /// A further arm that the summary compares the platform with.
 #[derive(Clone, Copy, Debug)]
-pub struct SecondBaseline {
+pub struct OtherBaseline {
+    /// Its index among the arms.
+    pub arm: usize,
     /// What it is, for a reader who knows no arms: `scaling to zero`.
     pub name: &'static str,
     /// The keys of the metrics that are compared.
@@ -53,8 +55,8 @@ pub struct EvaluationSection {
     pub situation: &'static str,
     /// What the first arm is, in that sentence: `a tuned Kubernetes autoscaler`.
     pub baseline: &'static str,
-    /// What the third arm is, if it is a baseline too.
-    pub second_baseline: Option<SecondBaseline>,
+    /// The later arms that are baselines too.
+    pub other_baselines: &'static [OtherBaseline],
     /// What was run, and what the baseline is.
     pub method: String,
     /// The keys of the metrics that it shows.
@@ -83,38 +85,47 @@ impl EvaluationSection {
 
     /// Its rows in the summary, which the section does not repeat.
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
+        // The weights decide how much a repair disturbs the other pods.
+        let title = match CpuWeights::of(&self.arms).filter(|_| !self.recoveries.is_empty()) {
+            Some(weights) => format!("{} ({})", self.title, weights.label()),
+            None => self.title.to_owned(),
+        };
         let mut rows = self.rows(
             PLATFORM_ARM,
             &self.metric_keys[..self.summary_metric_count],
-            &format!("{}: ", self.title),
+            &format!("{title}: "),
         );
-        if self.summary_metric_count > 0
-            && let Some(second) = self.second_baseline
+        for other in self
+            .other_baselines
+            .iter()
+            .filter(|_| self.summary_metric_count > 0)
         {
-            rows.extend(self.against_second_baseline().iter().filter_map(|metric| {
-                let mut row = Comparison::difference_row(metric, PLATFORM_ARM)?;
-                row[0] = format!("{}, against {}: {}", self.title, second.name, metric.name).into();
-                Some(row)
-            }));
+            let prefix = format!("{title}, against {}: ", other.name);
+            rows.extend(
+                self.against(other)
+                    .iter()
+                    .filter_map(|metric| difference_row(&prefix, metric, PLATFORM_ARM)),
+            );
         }
         if let Some(recovery) = self.recoveries.first() {
-            rows.extend(recovery.summary(self.title));
+            rows.extend(recovery.summary(&title));
         }
         rows
     }
 
-    /// The platform's metrics beside those of the second baseline; none if there is no such baseline.
-    fn against_second_baseline(&self) -> Vec<MetricResult> {
-        let keys = self.second_baseline.map_or(&[][..], |second| second.metric_keys);
+    /// The platform's metrics beside those of another baseline.
+    fn against(&self, other: &OtherBaseline) -> Vec<MetricResult> {
         let paired = |metric: &MetricResult| {
-            let values = [SECOND_BASELINE_ARM, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
+            let values = [other.arm, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
             MetricResult {
                 key: metric.key.clone(),
                 name: metric.name.clone(),
                 ..compare_paired("", "", metric.unit, values.into())
             }
         };
-        keys.iter()
+        other
+            .metric_keys
+            .iter()
             .filter_map(|key| self.comparison.metric(key))
             .map(paired)
             .collect()
@@ -143,15 +154,17 @@ impl EvaluationSection {
             sentences.extend(self.comparison.metric(POD_SECONDS).map(cost_sentence));
         }
 
-        if let Some(second) = self.second_baseline {
-            sentences.extend(self.against_second_baseline().iter().map(|metric| {
+        for other in self.other_baselines {
+            sentences.extend(self.against(other).iter().map(|metric| {
                 if metric.key == POD_SECONDS {
                     cost_sentence(metric)
                 } else {
-                    metric_sentence("Under the same load", metric, second.name)
+                    metric_sentence("Under the same load", metric, other.name)
                 }
             }));
         }
+        sentences.extend(self.recoveries.first().map(Recovery::totals_sentence));
+        sentences.extend(CpuWeights::of(&self.arms).map(|weights| weights.sentence().to_owned()));
         text_split_by_sentence(&sentences.join(" "))
     }
 
@@ -162,11 +175,11 @@ impl EvaluationSection {
             Venue::Processes => "local processes, modelled baseline",
             Venue::Cluster => "measured on a cluster",
         };
-        let title = format!("{} ({origin})", self.title);
-        let overview = overview_chart(&self.arms, PLUGINS)?;
+        let weights = CpuWeights::of(&self.arms).map(|weights| format!(", {}", weights.label()));
+        let title = format!("{} ({origin}{})", self.title, weights.unwrap_or_default());
 
         let mut files = vec![
-            (format!("{}.svg", self.name), to_svg(&title, &overview)?),
+            (format!("{}.svg", self.name), to_svg(&title, &self.picture()?)?),
             (format!("{}.csv", self.name), self.figures_csv()),
         ];
         if let Some(chart) = self.cost_chart()? {
@@ -217,13 +230,27 @@ impl EvaluationSection {
 
     /// Metrics of an arm beside the baseline, with `prefix` before their names.
     fn rows(&self, arm: usize, keys: &[&str], prefix: &str) -> Vec<Vec<Text>> {
-        let rows = keys.iter().filter_map(|key| {
-            let metric = self.comparison.metric(key)?;
-            let mut row = Comparison::difference_row(metric, arm)?;
-            row[0] = format!("{prefix}{}", metric.name).into();
-            Some(row)
+        keys.iter()
+            .filter_map(|key| difference_row(prefix, self.comparison.metric(key)?, arm))
+            .collect()
+    }
+
+    fn picture(&self) -> Result<Chart, Error> {
+        picture(&self.arms, self.metric_keys.contains(&"critical_path_p99"))
+    }
+
+    fn medians_table(&self) -> Table {
+        let metrics = self
+            .metric_keys
+            .iter()
+            .filter_map(|key| self.comparison.metric(key));
+        let rows = metrics.map(|metric| {
+            named_row(
+                &metric.name,
+                (0..self.arms.len()).map(|arm| show_median(metric, arm)),
+            )
         });
-        rows.collect()
+        Table::new(std::iter::once("median").chain(self.labels()), rows)
     }
 
     fn labels(&self) -> Vec<&str> {
@@ -279,13 +306,23 @@ impl EvaluationSection {
 
     pub(super) fn write(&self, doc: &mut Document) {
         doc.paragraph(text_split_by_sentence(&self.method));
-        doc.table(self.settings_table());
+        if let Some(weights) = CpuWeights::of(&self.arms) {
+            doc.paragraph(weights.sentence());
+        }
 
-        doc.chart(|| overview_chart(&self.arms, PLUGINS));
+        doc.chart(|| self.picture());
         doc.image(
-            "Load, ready workers and latency of all arms over time",
+            "Load, pods and latency over time, for each arm",
             format!("{}.svg", self.name),
         );
+        doc.paragraph(format!(
+            "The picture shows trial {} of each arm, which has the median ratio of the first two arms' p99 latencies.",
+            typical_pair(&self.arms) + 1
+        ));
+        if self.arms.len() > 2 {
+            doc.table(self.medians_table());
+        }
+        doc.table(self.settings_table());
         if self.latency_and_cost().is_some() {
             doc.chart(|| self.cost_chart());
             doc.image(
@@ -315,13 +352,17 @@ impl EvaluationSection {
         }
 
         // A section that is in the summary has these rows there.
-        if self.summary_metric_count == 0 && self.second_baseline.is_some() {
-            let metrics = self.against_second_baseline();
+        for other in self
+            .other_baselines
+            .iter()
+            .filter(|_| self.summary_metric_count == 0)
+        {
+            let metrics = self.against(other);
             let rows = metrics
                 .iter()
-                .filter_map(|metric| Comparison::difference_row(metric, PLATFORM_ARM));
+                .filter_map(|metric| difference_row("", metric, PLATFORM_ARM));
             doc.table(Comparison::differences_table(
-                &self.arms[SECOND_BASELINE_ARM].label,
+                &self.arms[other.arm].label,
                 &self.arms[PLATFORM_ARM].label,
                 rows,
             ));

@@ -4,13 +4,13 @@
 //! that the fault hit.
 
 use tally_history::{FaultRecord, RunReader, Window};
-use tally_model::{NodeId, Observation, Outcome, Protocol, Step};
+use tally_model::{Outcome, Protocol};
 use tally_platform_history::reference::evaluate;
 use tally_platform_history::{HistoryLine, Operation, PlatformFault, PlatformHistory, PlatformReader as _};
 use tally_reports::{ComparedRun, TrialReport};
 
+use super::repair::Repairs;
 use crate::figures::pod_seconds;
-use crate::metrics::events;
 
 /// The exit codes of a trial that passed, failed, and was inconclusive.
 const PASS: u8 = 0;
@@ -26,6 +26,7 @@ pub(super) struct WindowResult {
     pub(super) outage: Option<u64>,
     /// The longest time without any response.
     pub(super) pause: Option<u64>,
+    pub(super) time_to_quorum: Option<u64>,
     pub(super) time_to_redundancy: Option<u64>,
     /// The number of wrong answers.
     pub(super) wrong: u64,
@@ -37,6 +38,8 @@ pub(super) struct Trial {
     /// The control, then one for each fault.
     pub(super) windows: Vec<WindowResult>,
     pub(super) pod_seconds: Option<f64>,
+    /// Accepted requests that never got an outcome.
+    pub(super) lost: u64,
     pub(super) exit_code: u8,
 }
 
@@ -47,6 +50,7 @@ impl Trial {
         run: &ComparedRun,
         faults: &[String],
         broken_by_lies: &[String],
+        is_by_kubelet: bool,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let readers = RunReader::open(&run.directory, &run.directory.display().to_string())?.trials()?;
         let (reader, report) = readers
@@ -54,7 +58,12 @@ impl Trial {
             .zip(run.report.trials.first())
             .ok_or("it has no trial")?;
         let measure = report.measure_phase().ok_or("it has no measure phase")?;
-        let protocol = reader.keys()?.ok_or("it has no keys.json")?.config.protocol;
+        let config = reader.keys()?.ok_or("it has no keys.json")?.config;
+        let repairs = Repairs {
+            config: &config,
+            trial: report,
+            is_by_kubelet,
+        };
 
         let lines = PlatformHistory::lines(reader)?.0.into_iter();
         let requests: Vec<Operation> = lines
@@ -84,16 +93,15 @@ impl Trial {
                 };
             }
 
+            // No later fault disturbs the last repair, so it may outlast its window.
+            let until = if index == faults.len() as u64 {
+                u64::MAX
+            } else {
+                span.to
+            };
             WindowResult {
-                time_to_redundancy: fault.and_then(|fault| {
-                    let from = fault.effective.as_ref()?.at;
-                    time_to_redundancy(
-                        protocol,
-                        fault.target.parse().ok()?,
-                        Window { from, ..span },
-                        events(report),
-                    )
-                }),
+                time_to_quorum: fault.and_then(|fault| repairs.time_to_quorum(fault, until)),
+                time_to_redundancy: fault.and_then(|fault| repairs.time_to_redundancy(fault, until)),
                 fault: fault.cloned(),
                 ..seen_by_clients
             }
@@ -106,7 +114,7 @@ impl Trial {
         let is_valid = report.validity().is_valid();
         // Without replicas, the wrong answers of a lying worker are expected, so the trial is judged on everything else.
         let has_only_expected_violations =
-            protocol == Protocol::None && only_lies_got_through(report, &windows);
+            config.protocol == Protocol::None && only_lies_got_through(report, &windows);
         let failed_another_expectation = run.report.expectations.iter().any(|expectation| {
             expectation.held == Some(false) && !broken_by_lies.contains(&expectation.text)
         });
@@ -124,6 +132,10 @@ impl Trial {
             is_valid,
             windows,
             pod_seconds: pod_seconds(run, report),
+            lost: report
+                .correctness
+                .as_ref()
+                .map_or(0, |correctness| correctness.lost),
             exit_code,
         })
     }
@@ -158,6 +170,10 @@ fn answered_at(request: &Operation) -> Option<u64> {
     }
 }
 
+pub(crate) fn is_wrong(request: &Operation) -> bool {
+    answered_at(request).is_some() && request.outcome != Some(evaluate(&request.expression))
+}
+
 /// The longest wait, the longest pause and the wrong answers in `span`. A request that is never answered waits until
 /// `end`.
 fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
@@ -168,9 +184,6 @@ fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
         .filter(|at| span.contains(*at));
     let mut moments: Vec<u64> = responses.chain([span.from, span.to]).collect();
     moments.sort_unstable();
-    let is_wrong = |request: &&Operation| {
-        answered_at(request).is_some() && request.outcome != Some(evaluate(&request.expression))
-    };
     WindowResult {
         outage: due()
             .map(|request| {
@@ -180,38 +193,13 @@ fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
             })
             .max(),
         pause: moments.windows(2).map(|pair| pair[1] - pair[0]).max(),
-        wrong: due().filter(is_wrong).count() as u64,
+        wrong: due().filter(|request| is_wrong(request)).count() as u64,
         ..WindowResult::default()
     }
 }
 
-/// From the start of `span` until a new process takes part in place of `victim`: a worker's set takes tasks, or a replica has
-/// entered a view or, without views, an epoch. A victim that merely resumes was not repaired.
-fn time_to_redundancy(
-    protocol: Protocol,
-    victim: NodeId,
-    span: Window,
-    events: &[Observation],
-) -> Option<u64> {
-    let mut remaining_events = events.iter().filter(|event| span.contains(event.at.as_nanos()));
-    // Skips to the start of the replacement, so that only later events can count.
-    remaining_events.find(|event| {
-        event.node == Some(victim) && matches!(event.step, Step::PodStarted | Step::RoleStarted)
-    })?;
-    let restored = remaining_events.find(|event| match victim {
-        NodeId::Replica(..) if protocol == Protocol::Pbft => {
-            event.step == Step::ViewEntered && event.node == Some(victim)
-        }
-        NodeId::Replica(set, _) => event.step == Step::EpochChanged && event.set == Some(set),
-        NodeId::Worker(_) | NodeId::Control => event.step == Step::SetReady && event.set == victim.set(),
-    })?;
-    Some(restored.at.as_nanos() - span.from)
-}
-
 #[cfg(test)]
 mod tests {
-    use tally_model::Instant;
-
     use super::*;
 
     const SPAN: Window = Window { from: 100, to: 200 };
@@ -239,26 +227,5 @@ mod tests {
             seen(&[Operation::planned(0, 0, "1+1", 110)]),
             (Some(190), Some(100), 0)
         );
-    }
-
-    #[test]
-    fn redundancy_needs_a_new_process_that_takes_part() {
-        let time = |victim: &str, steps: &[Step]| {
-            let victim = victim.parse().unwrap();
-            let events: Vec<_> = (101..)
-                .zip(steps)
-                .map(|(at, step)| Observation::new(Instant::from_nanos(at), *step).with_node(victim))
-                .collect();
-            time_to_redundancy(Protocol::Pbft, victim, SPAN, &events)
-        };
-        let steps = [
-            Step::PodStarted,
-            Step::PodReady,
-            Step::SetReady,
-            Step::ViewEntered,
-        ];
-        assert_eq!(time("add-1/worker", &steps), Some(3));
-        assert_eq!(time("add-1/replica-0", &steps), Some(4));
-        assert_eq!(time("add-1/worker", &steps[1..]), None);
     }
 }
