@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Opens the runs and platforms that earlier releases stored:  tests/stored.py TALLY ARCHIVE...
+"""Opens what earlier releases stored:  tests/stored.py TALLY ARCHIVE...
 
-Every run must check as it did and render, and every platform must start and return its answers. Needs `faketime`.
+Runs must check as they did, render and compare. Experiments must give their verdicts again, and certified answers must verify.
+Platforms must start, and return their answers and functions. Needs `faketime`. Exits with 75 if a busy machine left a run unjudged.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -11,11 +13,14 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 import urllib.request
 from fractions import Fraction
+from itertools import pairwise
 from pathlib import Path
 
-UNSAFE = 4
+INCONCLUSIVE, UNSAFE, UNJUDGED = 3, 4, 75
+DISTURBANCES = {"generator-late", "packets-dropped", "crowded", "busy-machine"}
 # The runs with a violation, in the archives that have no file `verdicts`.
 UNSAFE_RUNS = {"orders", "forget", "08-sentinel-split-brain", "sqlite-wal", "postgres-repeatable-read", "register-etcd", "queue", "lock"}
 WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -35,8 +40,76 @@ def check_runs(tally, folder):
     for path in runs:
         name = path.parent.name
         run([tally, "check", path], int(codes.get(f"runs/{name}", UNSAFE if name in UNSAFE_RUNS else 0)))
-        assert run([tally, "report", path]), f"the report of {name} is empty"
-    return len(runs)
+        stored = json.loads((path / "results.json").read_text())
+        page = folder / f"{path.name}.html"
+        assert stored["verdict"] in run([tally, "report", path, "--out", page]), f"the report of {name} has another verdict"
+        assert stored["verdict"] in page.read_text(), f"the page of {name} has another verdict"
+        if stored["target"] == "kube":
+            assert run([tally, "hpa-replay", path]), f"the replay of {name} is empty"
+
+    comparisons = [[path] for path in folder.glob("runs/comparisons/*/*Z-*")]
+    comparisons += [[f"a={first}", f"b={second}"] for first, second in pairwise(runs) if first.parent == second.parent]
+    for arms in comparisons:
+        assert run([tally, "compare", *arms]), f"the comparison of {arms} is empty"
+    return f"{len(runs)} runs, {len(comparisons)} comparisons"
+
+
+def is_judged(command, expected_code):
+    """Runs an experiment, and once more if Tally blames the machine for an inconclusive run."""
+    for _ in range(2):
+        done = subprocess.run([*command, "--json"], capture_output=True, text=True, timeout=300, check=False)
+        if done.returncode == expected_code:
+            return True
+        reports = [experiment.get("report") or {} for experiment in json.loads(done.stdout).get("experiments", [])]
+        claims = [claim for report in reports for claim in report.get("claims", []) if claim["state"] != "held"]
+        is_disturbed = done.returncode == INCONCLUSIVE and any(claim["reason"] in DISTURBANCES for claim in claims)
+        assert is_disturbed, f"{command} exited with {done.returncode}, not {expected_code}:\n{claims}\n{done.stderr}"
+    return False
+
+
+def check_experiments(tally, folder, unjudged):
+    """Runs the archive's own experiments. Examples and workloads need other software, so they are only validated."""
+    files = sorted([*folder.glob("*.toml"), *folder.glob("examples/**/*.toml")])
+    judged = 0
+    for file in files:
+        run([tally, "validate", file])
+        experiment = tomllib.loads(file.read_text())
+        if file.parent != folder or "workload" in experiment.get("target", {}):
+            continue
+        # An experiment without a run of its own is stored as a comparison, all of whose trials passed.
+        results = next(folder.glob(f"runs/{experiment['name']}/*Z-*/results.json"), None)
+        stored = json.loads(results.read_text()) if results else {"target": "local", "exit_code": 0}
+        flags = ["--target", stored["target"], "--no-compare", "--trials", "1", "--runs-dir", folder / "new-runs"]
+        if is_judged([tally, "run", file, *flags], stored["exit_code"]):
+            judged += 1
+        else:
+            unjudged.append(file.name)
+    return f"{len(files)} experiments valid, {judged} run"
+
+
+def check_certificates(tally, folder):
+    answers = list(folder.glob("*answer.json"))
+    for answer in answers:
+        run([tally, "verify", answer, "--keys", folder / "keys.json"])
+    return f"{len(answers)} certified answers"
+
+
+def fetch(url, body=None):
+    with WITHOUT_PROXY.open(url, body, timeout=60) as response:
+        return response.read().decode().strip()
+
+
+def check_functions(tally, folder, url, env):
+    if (folder / "triangle.wasm").exists():
+        assert run([tally, "calc", "triangle(10)", "--wait", "120"], env=env) == "55"
+        # The stored version must also survive as the previous one.
+        run([tally, "deploy", "triangle", folder / "triangle.wasm", "--http", "--env", "MODE=new"], env=env)
+        run([tally, "functions", "--rollback", "triangle"], env=env)
+        assert fetch(f"{url}/v1/functions/triangle", b"4") == "10"
+    if (folder / "greet.wasm").exists():
+        assert fetch(f"{url}/fn/greet/world") == "hello /world"
+        run([tally, "functions", "--rollback", "greet"], env=env)
+        assert fetch(f"{url}/fn/greet/world") == "hi /world"
 
 
 def id_and_answer(request):
@@ -61,27 +134,34 @@ def check_platform(tally, folder):
     try:
         url = run([tally, "up", "--wait", "100"], env=env | past)
         for identifier, expected in map(id_and_answer, requests):
-            with WITHOUT_PROXY.open(f"{url}/v1/expressions/{identifier}?wait=20s", timeout=60) as response:
-                answer = json.load(response)
+            answer = json.loads(fetch(f"{url}/v1/expressions/{identifier}?wait=20s"))
             assert Fraction(answer["value"]) == expected, f"expected {expected}: {answer}"
         assert run([tally, "calc", "6*7", "--wait", "60"], env=env) == "42"
+        check_functions(tally, folder, url, env)
     finally:
         subprocess.run([tally, "-q", "down"], env=env, check=False)
-    return len(requests)
+    return f"a platform with {len(requests)} answers"
 
 
 def main(tally, archives):
+    # An example with a Compose file cannot be validated without a `docker`.
+    os.environ["PATH"] = f"{Path(__file__).resolve().parent}/releases/stand-ins:{os.environ['PATH']}"
+    unjudged = []
     for archive in archives:
-        with tempfile.TemporaryDirectory() as work:
+        with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
             folder = Path(work)
-            run(["tar", "--extract", "--no-same-owner", "--file", archive, "--directory", folder])
-            runs = check_runs(tally, folder)
-            platform = f"{check_platform(tally, folder)} answers" if (folder / "state").exists() else "no platform"
-        print(f"{Path(archive).name}: {runs} runs, {platform}", flush=True)
+            run(["tar", "--extract", "--no-same-owner", "--file", archive])
+            checked = [check_runs(tally, folder), check_experiments(tally, folder, unjudged), check_certificates(tally, folder)]
+            if (folder / "state").exists():
+                checked.append(check_platform(tally, folder))
+        print(f"{archive.name}: {', '.join(checked)}", flush=True)
+    if unjudged:
+        print(f"not judged, because the machine was busy: {', '.join(unjudged)}")
+        sys.exit(UNJUDGED)
 
 
 if __name__ == "__main__":
     if len(sys.argv) < 3:
         print(__doc__, file=sys.stderr)
         sys.exit(2)
-    main(os.path.abspath(sys.argv[1]), sys.argv[2:])
+    main(os.path.abspath(sys.argv[1]), [Path(archive).resolve() for archive in sys.argv[2:]])
