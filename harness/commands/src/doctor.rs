@@ -323,7 +323,9 @@ fn check_realtime_scheduling() -> Finding {
         state: if allowed { State::Ok } else { State::Limited },
         found: if allowed { "permitted" } else { "not permitted" }.to_owned(),
         needed_for: "send lag below 0.1 ms on a busy machine",
-        fix: "run as root, or: setcap cap_sys_nice+ep target/release/tally",
+        // Not a file capability: the loader would then drop `LD_LIBRARY_PATH` and `TMPDIR`, also for the programs that Tally
+        // starts (ld.so(8), "Secure-execution mode").
+        fix: "allow it in this shell: sudo prlimit --rtprio=10 --pid $$; in Docker: --ulimit rtprio=10",
     }
 }
 
