@@ -110,9 +110,11 @@ fn init_replaces_only_the_experiment_that_is_named() {
     sandbox.tally(&["init", "--deploy", ".", "--force"]).expect(2);
     assert!(mine.into_iter().all(is_mine) && !is_mine("driver.toml"));
 
-    // Its own schema is in the way of no second experiment.
+    // Its own schema and CI script are in the way of no second experiment.
     for template in ["driver", "redis"] {
         let done = sandbox.tally(&["init", "new", "--template", template]);
-        says(&done.expect(0), "wrote new/tally.schema.json");
+        let done = done.expect(0);
+        says(&done, "wrote new/tally.schema.json");
+        says(&done, "wrote new/ci.sh");
     }
 }
