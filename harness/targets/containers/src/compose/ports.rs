@@ -3,7 +3,7 @@
 //! Tally reaches containers without published ports, and the user's own stack may need the same numbers, so most are
 //! removed. But a client that still dialled a removed port would reach the user's stack. A port therefore stays if a
 //! client that Tally cannot redirect may dial it, and the trial is refused if one of the user's containers holds that
-//! port.
+//! port. Tally cannot know of clients outside the experiment, so a notice names the key that keeps the removed ports.
 //!
 //! For example, with `8080:80` and a `url` at `localhost:8080`, port 80 is published on a free port, and the load goes
 //! there.
@@ -114,6 +114,7 @@ pub(super) fn release(
     let original = ComposeFile(file.0.clone());
     let mut released = Released::default();
     let mut conflicts = Vec::new();
+    let mut withheld = BTreeSet::new();
     for (name, service) in original.entries_of("services") {
         let mut kept = Vec::new();
         for port in items(&service["ports"]) {
@@ -132,7 +133,9 @@ pub(super) fn release(
             // A port stays published if something is known to need it. It also stays if a driver or a command might dial it,
             // unless a stopped container of the user's holds it.
             let is_kept_for_programs = clients.runs_host_programs && stopped_holder.is_none();
-            if reason.is_some() || is_kept_for_programs {
+            // A port whose number Docker chooses is in nobody's way.
+            let has_any_number = matches!(text(&port["published"]), "" | "0");
+            if reason.is_some() || is_kept_for_programs || has_any_number {
                 kept.push(port.clone());
                 // `shared` lends the trial the port of a stopped container, but not that of a running one.
                 if let Some(holder) = holder
@@ -157,6 +160,8 @@ pub(super) fn release(
                     "{entry} is left to the stopped container `{}`; if a driver or a command dials it by number, add \"{entry}\" to `shared` of [safety]",
                     name_of(holder)
                 ));
+            } else if !holder.is_some_and(is_running) {
+                withheld.insert(entry.clone());
             }
             if clients.sends_load_to(port) && !released.is_load_moved {
                 released.is_load_moved = true;
@@ -172,6 +177,12 @@ pub(super) fn release(
         if !kept.is_empty() {
             trial_service["ports"] = kept.into();
         }
+    }
+    if !withheld.is_empty() {
+        released.notices.push(format!(
+            "the trial leaves the file's ports free for your own stack; to publish them, write `shared = {}` in [safety]",
+            json!(withheld)
+        ));
     }
     refusal(&conflicts).map_or(Ok(released), Err)
 }
@@ -385,5 +396,27 @@ mod tests {
                     .contains("docker stop shop")
             );
         }
+    }
+
+    #[test]
+    fn a_trial_that_withholds_ports_names_the_setting_that_publishes_them() {
+        let ports = json!([{ "published": "8080" }, { "published": "9000-9005" }, { "target": 53 }]);
+        let with_shared = |shared: &[&str]| {
+            let mut file = ComposeFile(json!({ "services": { "app": { "ports": ports } } }));
+            let clients = Clients {
+                shared: shared.iter().map(ToString::to_string).collect(),
+                ..Clients::default()
+            };
+            let notices = release(&mut file, &clients, &[], 1).unwrap().notices;
+            (file.0["services"]["app"]["ports"].take(), notices.concat())
+        };
+        let setting = ["port 8080", "port 9000-9005"];
+        let (kept, notice) = with_shared(&[]);
+        assert_eq!(kept, json!([{ "target": 53 }]));
+        assert!(
+            notice.contains(&format!("shared = {}", json!(setting))),
+            "{notice}"
+        );
+        assert_eq!(with_shared(&setting), (ports.clone(), String::new()));
     }
 }
