@@ -17,7 +17,7 @@ fn named(name: &'static str) -> MockServer {
 }
 
 #[test]
-fn another_origin_gets_neither_the_headers_nor_the_cookies_of_the_target() {
+fn another_port_gets_no_header_of_the_target_and_its_cookie_until_it_sets_its_own() {
     for flags in [["--set", "target.connections=1"], ["--agents", "2"]] {
         let (target, other) = (named("target"), named("other"));
         let load = format!(
@@ -39,7 +39,7 @@ fn another_origin_gets_neither_the_headers_nor_the_cookies_of_the_target() {
             seen.iter()
                 .map(|request| line(request, "Cookie: "))
                 .collect::<Vec<_>>(),
-            ["", "from=other"]
+            ["from=target", "from=other"]
         );
         assert_eq!(
             [line(&seen[1], "Host: "), line(&seen[1], "x-own: ")],
@@ -164,7 +164,10 @@ fn a_login_goes_through_another_origin_and_back() {
     });
     let address = provider.address;
     let target = MockServer::on("127.0.0.1:0", move |request| {
-        match (parts(request).1, line(request, "Cookie: ")) {
+        // The provider is on the same host, so its cookie comes along.
+        let mut cookies = line(request, "Cookie: ").split("; ");
+        let state = cookies.find(|cookie| cookie.starts_with("state="));
+        match (parts(request).1, state.unwrap_or_default()) {
             ("/start", _) => {
                 let location = format!(
                     "Location: http://{address}/authorize?back={}",

@@ -114,12 +114,14 @@ pub struct Origins {
     pub(crate) target: TargetOrigin,
     /// The named origins, then the discovered ones, then vacant places for more.
     servers: Vec<OnceLock<(Origin, Endpoint)>>,
+    named_count: usize,
     allowed: Vec<AllowedHost>,
 }
 
 impl Origins {
     /// The `named` origins have the first indices, in their order.
     pub fn new(target: TargetOrigin, named: Vec<(Origin, Endpoint)>, allowed: Vec<AllowedHost>) -> Self {
+        let named_count = named.len();
         let mut servers: Vec<_> = named.into_iter().map(OnceLock::from).collect();
         if !allowed.is_empty() {
             servers.resize_with(servers.len() + MAX_DISCOVERED, OnceLock::new);
@@ -127,6 +129,7 @@ impl Origins {
         Self {
             target,
             servers,
+            named_count,
             allowed,
         }
     }
@@ -142,6 +145,13 @@ impl Origins {
             let (occupant, _) = place.get_or_init(|| (origin.clone(), endpoint.clone()));
             occupant == origin
         })
+    }
+
+    /// The origins that the user wrote, each with its index: those of the target, which has none, and the named ones.
+    pub fn stated(&self) -> impl Iterator<Item = (Option<usize>, &Origin)> {
+        let target = self.target.names.iter().map(|origin| (None, origin));
+        let named = self.known().take(self.named_count).enumerate();
+        target.chain(named.map(|(index, (origin, _))| (Some(index), origin)))
     }
 
     /// Whether the origin with this index is reached over TLS.

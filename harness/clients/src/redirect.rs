@@ -33,6 +33,8 @@ pub struct Hop<'a> {
     pub to: Option<usize>,
     /// The request that follows it. If `to` is another origin than `from`, it has no cookies yet.
     pub next: &'a mut Vec<u8>,
+    /// The origins that `from` and `to` refer to.
+    pub origins: &'a Origins,
 }
 
 /// The cookies that the redirects of one request have set.

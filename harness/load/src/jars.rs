@@ -1,9 +1,12 @@
-//! The cookies of one user: a jar for the target, and one for each other origin that has set any.
+//! The cookies of one user: a jar for the target, and one for each other origin.
+//!
+//! A cookie is also offered to the jars of the origins that the user wrote. An origin that only a response names gets none
+//! but its own.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tally_clients::{Exchange, Hop, RedirectCookies, Response};
+use tally_clients::{Exchange, Hop, Origins, RedirectCookies, Response};
 use tally_request::CookieJar;
 
 /// The jars in the order of [`jar_index`], allocated on first use. A clone is a snapshot, which shares the jars until
@@ -55,15 +58,39 @@ impl Jars {
     /// Stores the cookies of the final response to `request`, or of the `partial` one that stands in for it.
     pub(crate) fn store(
         &mut self,
+        origins: Option<&Origins>,
         is_secure_at: impl Fn(Option<usize>) -> bool,
         request: &[u8],
         exchange: &Exchange,
         partial: Option<&Response>,
     ) {
         let origin = exchange.sent.origin.map(usize::from);
-        let response = exchange.response.as_ref().or(partial);
-        for header in response.into_iter().flat_map(Response::set_cookies) {
-            self.of_mut(origin).store(header, request, is_secure_at(origin));
+        let Some(response) = exchange.response.as_ref().or(partial) else {
+            return;
+        };
+        let is_secure = is_secure_at(origin);
+        for header in response.set_cookies() {
+            self.of_mut(origin).store(header, request, is_secure);
+        }
+        if let Some(origins) = origins {
+            self.lend(origins, origin, request, response, is_secure);
+        }
+    }
+
+    /// Offers the cookies of a `response` of the origin `from` to the other stated origins.
+    fn lend(
+        &mut self,
+        origins: &Origins,
+        from: Option<usize>,
+        request: &[u8],
+        response: &Response,
+        is_secure: bool,
+    ) {
+        for (index, origin) in origins.stated().filter(|(index, _)| *index != from) {
+            for header in response.set_cookies() {
+                self.of_mut(index)
+                    .store_borrowed(header, request, is_secure, &origin.to_string());
+            }
         }
     }
 
@@ -77,8 +104,9 @@ impl Jars {
 }
 
 impl RedirectCookies for Jars {
-    /// Stores the cookies that a redirect sets. The next request gets only the cookies of its own origin.
+    /// Stores the cookies that a redirect sets. The next request gets the cookies in its own origin's jar.
     fn follow(&mut self, hop: Hop<'_>) {
+        self.lend(hop.origins, hop.from, hop.request, hop.response, hop.is_secure);
         let cookies = hop.response.set_cookies();
         let jar = self.of_mut(hop.from);
         if hop.to == hop.from {

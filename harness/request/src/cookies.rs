@@ -1,4 +1,7 @@
-//! The cookies that one user has from one server (RFC 6265). Only name, value, path and expiry are stored.
+//! The cookies that one user sends to one server (RFC 6265). Only name, value, path and expiry are stored.
+//!
+//! A cookie is *borrowed* if another server has set it, on the same host or for a common domain. Unlike in a browser, it never
+//! replaces one of the server's own: two applications that share `localhost` only for a test often both have a `session`.
 
 use std::time::SystemTime;
 
@@ -23,6 +26,23 @@ struct Stored {
     value: Box<str>,
     path: Box<str>,
     expires: Expiry,
+    #[serde(default)]
+    is_borrowed: bool,
+}
+
+impl Stored {
+    fn new(cookie: &Cookie<'_>, is_borrowed: bool) -> Self {
+        Self {
+            name: cookie.name().into(),
+            value: cookie.value().into(),
+            path: Box::from(&*cookie.path),
+            expires: Expiry(match cookie.expires {
+                CookieExpiration::AtUtc(at) => Some(at.into()),
+                CookieExpiration::SessionEnd => None,
+            }),
+            is_borrowed,
+        }
+    }
 }
 
 /// None for a session cookie.
@@ -43,26 +63,35 @@ impl CookieJar {
     /// Applies a `Set-Cookie` header of the response to `request`, which is in HTTP/1.1 format. Like a browser, it ignores a cookie
     /// that is malformed, is for another domain, or is `Secure` on plain HTTP to another machine.
     pub fn store(&mut self, header: &str, request: &[u8], is_secure: bool) {
-        let Some(mut url) = url_of(head_of(request), is_secure) else {
+        let Some(cookie) = accepted(header, request, is_secure) else {
             return;
         };
-        let Ok(cookie) = Cookie::parse(header, &url) else {
+        let is_borrowed_namesake = |old: &Stored| old.is_borrowed && *old.name == *cookie.name();
+        // A server that only prolongs a borrowed cookie must still get the value of the next login.
+        let is_prolonged = self
+            .cookies
+            .iter()
+            .any(|old| is_borrowed_namesake(old) && *old.value == *cookie.value());
+        self.cookies.retain(|old| !is_borrowed_namesake(old));
+        self.insert(Stored::new(&cookie, is_prolonged));
+    }
+
+    /// Applies a `Set-Cookie` header of another server, if the cookie also covers `origin`, the URL of this jar's server. Cookies
+    /// ignore the port (RFC 6265, section 8.5).
+    pub fn store_borrowed(&mut self, header: &str, request: &[u8], is_secure: bool, origin: &str) {
+        let Some(cookie) = accepted(header, request, is_secure) else {
             return;
         };
-        // A response may set a cookie for any path, so the path must not make `matches` fail.
-        url.set_path(&cookie.path);
-        if header.len() > MAX_BYTES || header.contains(['\r', '\n', '\0']) || !cookie.matches(&url) {
-            return;
+        let is_own_namesake =
+            |old: &Stored| !old.is_borrowed && *old.name == *cookie.name() && !old.expires.is_expired();
+        if Url::parse(origin).is_ok_and(|url| covers_server(&cookie, url))
+            && !self.cookies.iter().any(is_own_namesake)
+        {
+            self.insert(Stored::new(&cookie, true));
         }
-        let new = Stored {
-            name: cookie.name().into(),
-            value: cookie.value().into(),
-            path: Box::from(&*cookie.path),
-            expires: Expiry(match cookie.expires {
-                CookieExpiration::AtUtc(at) => Some(at.into()),
-                CookieExpiration::SessionEnd => None,
-            }),
-        };
+    }
+
+    fn insert(&mut self, new: Stored) {
         match self
             .cookies
             .iter_mut()
@@ -167,6 +196,20 @@ impl CookieJar {
             head.extend(["Cookie: ", pairs, "\r\n"]);
         }
     }
+}
+
+/// The cookie of a `Set-Cookie` header, unless a browser would ignore it in the response to `request`.
+fn accepted<'a>(header: &'a str, request: &[u8], is_secure: bool) -> Option<Cookie<'a>> {
+    let url = url_of(head_of(request), is_secure)?;
+    let cookie = Cookie::parse(header, &url).ok()?;
+    let is_well_formed = header.len() <= MAX_BYTES && !header.contains(['\r', '\n', '\0']);
+    (is_well_formed && covers_server(&cookie, url)).then_some(cookie)
+}
+
+/// Whether `cookie` is sent to some path of the server at `url`.
+fn covers_server(cookie: &Cookie<'_>, mut url: Url) -> bool {
+    url.set_path(&cookie.path);
+    cookie.matches(&url)
 }
 
 /// The request line and the headers, each with its line break.
@@ -276,5 +319,43 @@ mod tests {
         let headers: Vec<String> = (0..=MAX_COOKIES).map(|index| format!("c{index}=1")).collect();
         let jar = jar(&headers.iter().map(String::as_str).collect::<Vec<_>>());
         assert_eq!((jar.get("c0"), jar.get("c1")), (None, Some("1")));
+    }
+
+    const LOGIN: &[u8] = b"GET /app/login HTTP/1.1\r\nHost: www.shop.test:81\r\n\r\n";
+
+    #[test]
+    fn a_cookie_is_borrowed_only_where_a_browser_would_send_it() {
+        for (header, origin, is_sent) in [
+            ("a=1", "http://www.shop.test:82", true),
+            ("a=1", "http://api.shop.test:81", false),
+            ("a=1; Domain=shop.test", "http://api.shop.test", true),
+            ("a=1; Domain=other.test", "http://other.test", false),
+            ("a=1; Secure", "https://www.shop.test", true),
+            ("a=1; Secure", "http://www.shop.test", false),
+        ] {
+            let mut jar = CookieJar::default();
+            jar.store_borrowed(header, LOGIN, true, origin);
+            assert_eq!(jar.get("a").is_some(), is_sent, "{header} at {origin}");
+        }
+    }
+
+    #[test]
+    fn another_server_changes_only_borrowed_cookies() {
+        for (own, later, sent) in [
+            ("a=own", "a=second", Some("own")),
+            ("a=own", "a=; Max-Age=0", Some("own")),
+            ("a=first; Max-Age=600", "a=second", Some("second")),
+            ("b=own", "a=; Max-Age=0", None),
+        ] {
+            let mut jar = CookieJar::default();
+            jar.store_borrowed("a=first", LOGIN, false, "http://www.shop.test");
+            jar.store(
+                own,
+                b"GET /app/cart HTTP/1.1\r\nHost: www.shop.test\r\n\r\n",
+                false,
+            );
+            jar.store_borrowed(later, LOGIN, false, "http://www.shop.test");
+            assert_eq!(jar.get("a"), sent, "{own}, then {later}");
+        }
     }
 }

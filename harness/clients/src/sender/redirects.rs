@@ -87,6 +87,7 @@ impl Sender<'_> {
             is_secure,
             to: next.origin,
             next: &mut next.request,
+            origins: &self.options.origins,
         };
         // Whichever keeps the cookies sees the hop, so that it can add them to the next request.
         if let Supply::Scripted(scripted) = &mut self.supply {

@@ -96,7 +96,13 @@ impl Behavior for Single<'_> {
     ) {
         self.trace_exchange(request, exchange.response.as_ref().or(partial));
         let is_secure_at = |origin| self.loads.is_secure_at(origin);
-        self.cookies[user as usize].store(is_secure_at, request, exchange, partial);
+        self.cookies[user as usize].store(
+            self.loads.reachable_origins(),
+            is_secure_at,
+            request,
+            exchange,
+            partial,
+        );
     }
 
     fn complete(&mut self, Turn { position, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
