@@ -112,8 +112,18 @@ fn every_input_has_a_limit() {
     let blanks = sandbox.write("blanks", &" ".repeat(17 << 20));
     let curl = sandbox.write("curl.txt", &format!("curl {url} -d @/dev/zero"));
     let targets = sandbox.write("targets.txt", "POST /\n@/dev/zero\n");
+    let rows = sandbox.write("rows.json", &format!("[{}0]", "0,".repeat(200_000)));
+    sandbox.write("body", &"{{ n }}".repeat(10_000));
+    let requests = format!(
+        "requests = [{}]",
+        "{ request = 'PUT /', body_file = 'body' },".repeat(110)
+    );
+    let repeated = sandbox.write("repeated.toml", &experiment(&url, &requests));
     for (words, expected) in [
         (&["validate", "/dev/zero"][..], "not text"),
+        (&["validate", &repeated], "1011000 headers and placeholders"),
+        (&["hpa-cases", &rows], "200000 rows"),
+        (&["verify", &huge], "256 MiB"),
         (&["validate", &blanks], "1 MiB"),
         (&["hpa-cases", &blanks], "16 MiB"),
         (&["import", &huge], "1 GiB"),
@@ -287,4 +297,22 @@ fn the_probe_finds_a_health_check_on_either_side_of_the_base_path() {
             .tally(&["run", &file, "--once", "--set", "target.ready=GET /health"])
             .expect(code);
     }
+}
+
+#[test]
+fn a_row_that_looks_like_totals_is_accepted_with_a_warning() {
+    let sandbox = Sandbox::new();
+    sandbox.write("ops.csv", "op,a,b\nmin,1,50\nmax,2,60\nsum,3,7\n");
+    let text = experiment(
+        "http://127.0.0.1:1",
+        "data = 'ops.csv'\nrequest = 'GET /{{ row.op }}'",
+    );
+    let done = sandbox
+        .tally(&["validate", &sandbox.write("e.toml", &text)])
+        .expect(0);
+    assert!(
+        done.err.contains("ops.csv: line 4: the last row seems"),
+        "{}",
+        done.err
+    );
 }

@@ -7,6 +7,7 @@ use serde_json::json;
 use tally_scaling::hpa::cases::{CaseError, Evaluated, evaluate};
 
 use tally_output::{Exit, Output};
+use tally_tables::TableError;
 
 /// The flags of `tally hpa-cases`.
 #[derive(Debug, Args)]
@@ -18,22 +19,31 @@ pub(crate) struct HpaCases {
 
 /// The maximum file size in bytes; a row takes a few hundred.
 const MAX_FILE_BYTES: u64 = 16 << 20;
+/// Even an empty row takes memory for its errors.
+const MAX_ROWS: usize = 200_000;
 
 /// Evaluates every row with the model of the HorizontalPodAutoscaler and prints where the results differ.
 pub(crate) fn run(args: &HpaCases, output: &Output) -> Exit {
-    let text =
-        match tally_tables::read_text(&args.file, MAX_FILE_BYTES).map_err(|problem| problem.to_string()) {
-            Ok(text) => text,
-            Err(problem) => {
-                output.error(&problem, Some("give a JSON array of rows, as in hpa_cases.json"));
-                output.document(&json!({ "problems": [{ "row": "file", "field": "", "message": problem }] }));
-                return Exit::BadInput;
-            }
-        };
+    let text = match read(&args.file).map_err(|problem| problem.to_string()) {
+        Ok(text) => text,
+        Err(problem) => {
+            output.error(&problem, Some("give a JSON array of rows, as in hpa_cases.json"));
+            output.document(&json!({ "problems": [{ "row": "file", "field": "", "message": problem }] }));
+            return Exit::BadInput;
+        }
+    };
     match evaluate(&text) {
         Ok(rows) => print_differences(&rows, output),
         Err(problems) => report_invalid_cases(&args.file, &problems, output),
     }
+}
+
+fn read(file: &Path) -> Result<String, TableError> {
+    let text = tally_tables::read_text(file, MAX_FILE_BYTES)?;
+    if serde_json::from_str::<Vec<serde::de::IgnoredAny>>(&text).is_ok_and(|rows| rows.len() > MAX_ROWS) {
+        return Err(TableError::new(format!("has more than {MAX_ROWS} rows"), "").in_file(file.to_str()));
+    }
+    Ok(text)
 }
 
 fn print_differences(rows: &[Evaluated], output: &Output) -> Exit {

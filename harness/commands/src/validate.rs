@@ -104,13 +104,17 @@ fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> 
 
 /// Adds the contents of the loads' files to the fingerprint; prints why a file is refused.
 pub(super) fn fingerprint_files(service: &mut Service, output: &Output) -> Result<(), Exit> {
-    tally_load::fingerprint_files(service).map_err(|problem| {
+    let warnings = tally_load::fingerprint_files(service).map_err(|problem| {
         match problem {
             tally_load::TrialError::Input { what, help } => output.error(&what, Some(&help)),
             other => output.error(&other.to_string(), None),
         }
         Exit::BadInput
-    })
+    })?;
+    for warning in warnings {
+        output.note_once(&format!("warning: {warning}"));
+    }
+    Ok(())
 }
 
 /// The TOML source and the parsed experiment, or the exit code for a problem that has been printed.
@@ -166,6 +170,8 @@ fn load_variant(
                 service.folder = folder_of(file);
                 fingerprint_files(service, output)?;
                 if let Some(line) = &service.outside_base_path {
+                    // Secrets are not registered yet, and a query may have some.
+                    let line = line.split('?').next().unwrap_or_default();
                     output.note_once(&format!(
                         "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"
                     ));

@@ -1,6 +1,5 @@
 //! What an experiment takes from outside its file: tables, files of requests and of bodies, variables of the environment.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -14,8 +13,10 @@ use crate::rows::{MAX_TABLE_BYTES, Rows};
 
 /// The most bytes of a targets file.
 const MAX_TARGETS_BYTES: u64 = 256 << 20;
-/// The most bytes of all the bodies that a targets file names.
-const MAX_TARGET_BODIES_BYTES: u64 = 256 << 20;
+/// Each request holds its own copy of the headers and placeholders that it shares with others. So all requests together
+/// may have this many, and [`MAX_PARTS_PER_REQUEST`] more for each request.
+const MAX_PARTS: usize = 1_000_000;
+const MAX_PARTS_PER_REQUEST: usize = 100;
 
 /// The requests and the table of one load.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,7 +53,28 @@ pub(crate) fn read_for(
         };
         read_load_input(service, spec, &mut files, rows_needed, plan.seed, authority)
     });
-    inputs.collect()
+    let inputs: Vec<Input> = inputs.collect::<Result<_, _>>()?;
+    check_parts(service, &inputs)?;
+    Ok(inputs)
+}
+
+/// Refuses requests that would take far more memory than the files that describe them; see [`MAX_PARTS`].
+fn check_parts(service: &Service, inputs: &[Input]) -> Result<(), TrialError> {
+    let parts_of = |template: &Template| 1 + template.names().count();
+    let common: usize = service.headers.iter().map(|(_, value)| parts_of(value)).sum();
+    let requests = || inputs.iter().flat_map(|input| &input.requests);
+    let limit = MAX_PARTS + MAX_PARTS_PER_REQUEST * requests().count();
+    let mut parts = 0;
+    for request in requests() {
+        parts += common + request.templates().map(parts_of).sum::<usize>();
+        if parts > limit {
+            return Err(TrialError::input(
+                format!("the requests together have more than {limit} headers and placeholders"),
+                "write a repeated request once, with a loop or a table",
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Reads the files of one load. With `authority`, all targets must be for that server.
@@ -156,11 +178,12 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
 }
 
 /// Makes the fingerprint of a service's plan cover what the files of its loads contain. A file that is missing or malformed is left
-/// for the trial, or for [`crate::check_files`], to report.
+/// for the trial, or for [`crate::check_files`], to report. Returns warnings about the files.
 ///
 /// # Errors
 /// If a file is over its limit, or is a pipe or device: each trial reads it again.
-pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
+pub fn fingerprint_files(service: &mut Service) -> Result<Vec<String>, TrialError> {
+    let mut warnings = Vec::new();
     for index in 0..service.loads.len() {
         let spec = &service.loads[index];
         let table = spec
@@ -184,6 +207,8 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
 
         let read = read_without_plan(service, spec);
         if let Ok(Input { requests, rows }) = read {
+            warnings.extend(rows.warnings.iter().map(ToString::to_string));
+            let sends_whole_row = columns_used(spec, &requests).contains(&"");
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
             let mut columns: Vec<_> = names
@@ -193,13 +218,28 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
             columns.sort();
             let (names, order): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
             let rows = rows.used(u64::MAX).map(|(_, row)| {
-                let sorted_cells: Vec<_> = order.iter().map(|column| &row[*column]).collect();
-                serde_json::to_string(&sorted_cells)
+                let sorted_cells = order.iter().map(|column| &row[*column]);
+                // Only `{{ row }}` tells a missing key from a null.
+                if sends_whole_row {
+                    serde_json::to_string(&Vec::from_iter(sorted_cells))
+                } else {
+                    serde_json::to_string(&Vec::from_iter(
+                        sorted_cells.map(|cell| (cell.text(), cell.kind())),
+                    ))
+                }
             });
             service.loads[index].set_contents(&requests, &names, rows.flatten());
         }
     }
-    Ok(())
+    Ok(warnings)
+}
+
+/// How many requests a load sends in rotation. A targets file that cannot be read counts as none: the trial reports it.
+pub fn request_count(service: &Service, spec: &RequestSpec) -> usize {
+    match &spec.targets {
+        Some(file) => read_targets(service, file, None).map_or(0, |requests| requests.len()),
+        None => spec.requests.len(),
+    }
 }
 
 /// The environment of this process.
@@ -249,18 +289,8 @@ fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Resu
     let file = service.file(path);
     let shown = path.display();
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
-    let body_bytes = Cell::new(0);
     let read_body = |name: &str| {
-        let body =
-            tally_tables::read_bytes(&folder.join(name), MAX_BODY).map_err(|problem| problem.to_string())?;
-        body_bytes.set(body_bytes.get() + body.len() as u64);
-        if body_bytes.get() > MAX_TARGET_BODIES_BYTES {
-            return Err(format!(
-                "the bodies together are larger than {} MiB",
-                MAX_TARGET_BODIES_BYTES >> 20
-            ));
-        }
-        Ok(body)
+        tally_tables::read_bytes(&folder.join(name), MAX_BODY).map_err(|problem| problem.to_string())
     };
 
     let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";

@@ -144,7 +144,7 @@ pub struct PreparedRequest {
     /// Whether it goes to another server than the target.
     pub(crate) is_foreign: bool,
     /// The condition that recognises an error in the body of a success; see [`Service::error`].
-    error_condition: Option<BoundCheck>,
+    error_condition: Option<Box<BoundCheck>>,
 }
 
 impl PreparedRequest {
@@ -170,7 +170,7 @@ impl PreparedRequest {
             error_condition: service
                 .error
                 .as_ref()
-                .map(|error| error.bind(scope))
+                .map(|error| error.bind(scope).map(Box::new))
                 .transpose()?,
         })
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tally_config::{Data, RowOrder};
 use tally_request::{BoundRequest, Cell, CellType, ParseError, Random, Values};
-use tally_tables::{JsonType, Row, Table};
+use tally_tables::{JsonType, Row, Table, TableError};
 
 use tally_trial::TrialError;
 
@@ -16,6 +16,10 @@ use tally_trial::TrialError;
 const MAX_ROWS: usize = 2_000_000;
 /// The most bytes of a table, both as a file and in memory.
 pub(crate) const MAX_TABLE_BYTES: u64 = 1 << 30;
+/// A cell takes memory even if its row lacks it. So the cells of a table are limited to this many, and to
+/// [`MAX_CELLS_PER_BYTE`] more for each byte of its file.
+const MAX_CELLS_OF_SMALL_FILE: u64 = 4_000_000;
+const MAX_CELLS_PER_BYTE: u64 = 4;
 
 /// A table in memory.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -26,6 +30,9 @@ pub(crate) struct Rows {
     seed: u64,
     /// How many requests, iterations or users take a row; 0 if that is not known in advance.
     needed: u64,
+    /// The rows that may not be meant as data.
+    #[serde(skip)]
+    pub(crate) warnings: Vec<TableError>,
 }
 
 impl Rows {
@@ -38,7 +45,7 @@ impl Rows {
         requests: u64,
         seed: u64,
     ) -> Result<Self, TrialError> {
-        let input_error = |mut problem: tally_tables::TableError| {
+        let input_error = |mut problem: TableError| {
             let help = match std::mem::take(&mut problem.help) {
                 help if !help.is_empty() => help,
                 _ if !file.exists() => {
@@ -77,24 +84,9 @@ impl Rows {
             }
         }
 
+        let file_bytes = file.metadata().map_or(0, |metadata| metadata.len());
+        let mut rows = read_cells(&mut table, file_bytes).map_err(input_error)?;
         let columns = table.headers().to_vec();
-        let mut rows = Vec::new();
-        let mut bytes = 0;
-        for row in &mut table {
-            let cells = cells(row.map_err(input_error)?);
-            bytes += cells
-                .iter()
-                .map(|cell| cell.text().len() + size_of::<Cell>())
-                .sum::<usize>();
-            rows.push(cells);
-            if rows.len() > MAX_ROWS || bytes as u64 > MAX_TABLE_BYTES {
-                let what = format!(
-                    "{} has more than {MAX_ROWS} rows, or needs more than 1 GiB of memory",
-                    data.file.display()
-                );
-                return Err(TrialError::input(what, "use a part of it: rows are reused"));
-            }
-        }
 
         // A header that only repeats `columns` is not a row.
         if !given_columns.is_empty()
@@ -132,6 +124,7 @@ impl Rows {
             order: data.order,
             seed,
             needed: requests,
+            warnings: table.warnings().collect(),
         })
     }
 
@@ -226,10 +219,49 @@ pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> 
     }
 }
 
+/// Reads all rows, each with a cell for every column.
+fn read_cells(table: &mut Table, file_bytes: u64) -> Result<Vec<Vec<Cell>>, TableError> {
+    let mut rows = Vec::new();
+    let mut text_bytes = 0;
+    while let Some(row) = table.next() {
+        let cells = cells(row?);
+        text_bytes += cells.iter().map(|cell| cell.text().len()).sum::<usize>();
+        rows.push(cells);
+        check_size(rows.len(), table.headers().len(), text_bytes, file_bytes)
+            .map_err(|problem| problem.in_file(table.file()))?;
+    }
+    // A later row of JSON may have added columns.
+    let width = table.headers().len();
+    for row in &mut rows {
+        row.reserve_exact(width - row.len());
+        row.resize_with(width, Cell::missing);
+    }
+    Ok(rows)
+}
+
+fn check_size(rows: usize, columns: usize, text_bytes: usize, file_bytes: u64) -> Result<(), TableError> {
+    let cells = rows * columns;
+    if rows > MAX_ROWS || (text_bytes + cells * size_of::<Cell>()) as u64 > MAX_TABLE_BYTES {
+        let message = format!("has more than {MAX_ROWS} rows, or needs more than 1 GiB of memory");
+        return Err(TableError::new(message, "use a part of it: rows are reused"));
+    }
+    let max_cells = MAX_CELLS_OF_SMALL_FILE + MAX_CELLS_PER_BYTE * file_bytes;
+    if cells as u64 > max_cells {
+        return Err(TableError::new(
+            format!(
+                "its {columns} columns, which most rows lack, make more than {max_cells} cells, the limit for a file of this size"
+            ),
+            "leave out unused columns, or put each object below one key: `jq -c '{document: .}' FILE`",
+        ));
+    }
+    Ok(())
+}
+
 fn cells(row: Row) -> Vec<Cell> {
     let cell = |(column, text)| {
         let kind = match row.types.get::<usize>(column) {
             None => CellType::Untyped,
+            Some(JsonType::Missing) => return Cell::missing(),
             Some(JsonType::Null) => CellType::Null,
             Some(JsonType::String) => CellType::String,
             Some(JsonType::Other) => CellType::Json,
@@ -265,5 +297,15 @@ mod tests {
             let taken: Vec<_> = spare.map(|ordinal| rows.row(ordinal.into())[0].text()).collect();
             assert_eq!(taken, expected, "{order:?} {needed}");
         }
+    }
+
+    #[test]
+    fn a_small_file_cannot_fill_the_memory_with_missing_cells() {
+        assert!(check_size(100_000, 300, 5 << 20, 10 << 20).is_ok());
+        let refusal =
+            |rows, columns, file_bytes| check_size(rows, columns, 0, file_bytes).unwrap_err().message;
+        assert!(refusal(301, 16_000, 200_000).contains("more than 4800000 cells"));
+        assert!(refusal(MAX_ROWS + 1, 1, 1 << 30).contains("2000000 rows"));
+        assert!(refusal(MAX_ROWS, 30, 1 << 30).contains("1 GiB"));
     }
 }

@@ -1,10 +1,11 @@
 //! Finds the methods of a gRPC service in its `.proto` file or in a set of descriptors.
 
 mod reflect;
+mod sources;
 
 use std::path::{Path, PathBuf};
 
-use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, IncludeFileResolver};
+use protox::file::{File, FileResolver};
 use protox::{Compiler, Error};
 use tally_config::{COPIES, Proto, Service};
 use tally_request::Schema;
@@ -12,6 +13,7 @@ use tally_request::Schema;
 use tally_trial::TrialError;
 
 pub(crate) use reflect::ask;
+use sources::{Positions, Sources};
 
 /// A set of descriptors is read into memory as a whole.
 const MAX_FILE_BYTES: u64 = 256 << 20;
@@ -52,11 +54,8 @@ pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
     let Some(proto) = service.proto.as_ref().filter(|proto| is_source(&proto.file)) else {
         return Ok(());
     };
-    match (open_source(service, proto), proto.file.file_name()) {
-        (Ok(compiler), Some(name)) => std::fs::write(
-            descriptors_path(&copies.join(name)),
-            compiler.encode_file_descriptor_set(),
-        ),
+    match (compile_source(service, proto), proto.file.file_name()) {
+        (Ok(set), Some(name)) => std::fs::write(descriptors_path(&copies.join(name)), set),
         _ => Ok(()),
     }
 }
@@ -82,6 +81,9 @@ pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialErro
     check_file(&file).map_err(|error| read_error(error.to_string()))?;
     let set = std::fs::read(&file).map_err(|error| read_error(error.to_string()))?;
     Schema::decode(&set).map_err(|why| {
+        if let tally_request::SchemaError::TooLarge(limit) = why {
+            return TrialError::input(format!("{shown}: {limit}"), "build the set from the files of this service alone");
+        }
         let help = if matches!(why, tally_request::SchemaError::MissingImport(_)) {
             "write it with `protoc --include_imports --descriptor_set_out`, or with `buf build -o`"
         } else {
@@ -98,39 +100,41 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
         let what = format!("{shown} cannot be read: {error}");
         return Err(TrialError::input(what, "name the `.proto` file of the service"));
     }
-    let to_schema =
-        |compiler: Compiler| Schema::decode(&compiler.encode_file_descriptor_set()).map_err(Error::new);
-    open_source(service, proto).and_then(to_schema).map_err(|error| {
-        let help = if error.is_file_not_found() {
-            IMPORTS_HELP
-        } else if error.to_string().contains("found 'edition'") {
-            EDITION_HELP
-        } else {
-            "fix it in that file"
-        };
-        // Only the `Debug` form of the error has the line number.
-        TrialError::input(format!("{shown}: {error:?}"), help)
-    })
+    let to_schema = |set: Vec<u8>| Schema::decode(&set).map_err(Error::new);
+    compile_source(service, proto)
+        .and_then(to_schema)
+        .map_err(|error| {
+            let help = if error.is_file_not_found() {
+                IMPORTS_HELP
+            } else if error.to_string().contains("found 'edition'") {
+                EDITION_HELP
+            } else {
+                "fix it in that file"
+            };
+            // Only the `Debug` form of the error has the line number.
+            TrialError::input(format!("{shown}: {error:?}"), help)
+        })
 }
 
-/// A compiler that has read the source file. Imports are searched in the file's folder, in its parents (for folders named after
+/// The set of descriptors of the source file. Imports are searched in the file's folder, in its parents (for folders named after
 /// packages), and in the configured folders.
-fn open_source(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
+fn compile_source(service: &Service, proto: &Proto) -> Result<Vec<u8>, Error> {
     let file = std::path::absolute(service.file(&proto.file))?;
     check_file(&file)?;
-    let mut resolver = ChainFileResolver::new();
     let enclosing_folders = file.ancestors().skip(1).map(Path::to_path_buf);
-    for folder in enclosing_folders.chain(proto.folders.iter().map(|folder| service.folder.join(folder))) {
-        resolver.add(IncludeFileResolver::new(folder));
-    }
-    resolver.add(GoogleFileResolver::new());
-    compile_with(resolver, &file)
+    let folders: Vec<_> = enclosing_folders
+        .chain(proto.folders.iter().map(|folder| service.folder.join(folder)))
+        .collect();
+    let attempt = |positions| compile_with(Sources::new(folders.clone(), positions), &file);
+    // The second attempt fails too, but says in which line.
+    attempt(Positions::Dropped).or_else(|_| attempt(Positions::Kept))
 }
 
-fn compile_with(resolver: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
+fn compile_with(resolver: impl FileResolver + 'static, file: &Path) -> Result<Vec<u8>, Error> {
     let mut compiler = Compiler::with_file_resolver(resolver);
-    compiler.include_imports(true).open_file(file)?;
-    Ok(compiler)
+    compiler.open_file(file)?;
+    // Not `encode_file_descriptor_set`, which goes through reflection and takes many times the memory.
+    Ok(compiler.descriptor_pool().encode_to_vec())
 }
 
 /// The schema of the gRPC health service.
@@ -150,10 +154,9 @@ fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
         name: name.to_owned(),
         text,
     };
-    let compiler =
+    let set =
         compile_with(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
-    Schema::decode(&compiler.encode_file_descriptor_set())
-        .map_err(|error| TrialError::Setup(error.to_string()))
+    Schema::decode(&set).map_err(|error| TrialError::Setup(error.to_string()))
 }
 
 /// A `.proto` file that is embedded in Tally.

@@ -8,7 +8,13 @@ use crate::json::{Json, Kind};
 
 /// One cell of a row: its text, and its type if the table's format has types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cell(Box<str>, CellType);
+pub struct Cell(
+    Box<str>,
+    CellType,
+    /// See [`Cell::missing`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    bool,
+);
 
 /// Decides how a cell is written into JSON, outside a string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,12 +36,21 @@ pub enum CellType {
 impl Cell {
     /// Creates a cell.
     pub fn new(text: String, kind: CellType) -> Self {
-        Self(text.into_boxed_str(), kind)
+        Self(text.into_boxed_str(), kind, false)
     }
 
     /// An empty cell of this type.
     pub fn empty(kind: CellType) -> Self {
-        Self(Box::default(), kind)
+        Self(Box::default(), kind, false)
+    }
+
+    /// The cell of a key that its row lacks. It reads as null, but is no member of `{{ row }}`.
+    pub fn missing() -> Self {
+        Self(Box::default(), CellType::Null, true)
+    }
+
+    pub(crate) const fn is_missing(&self) -> bool {
+        self.2
     }
 
     /// A JSON value; null if there is none.
@@ -45,8 +60,8 @@ impl Cell {
         };
         match json.kind() {
             Kind::Null => Self::empty(CellType::Null),
-            Kind::String(text) => Self(text.into(), CellType::String),
-            _ => Self(json.text().into(), CellType::Json),
+            Kind::String(text) => Self(text.into(), CellType::String, false),
+            _ => Self(json.text().into(), CellType::Json, false),
         }
     }
 
@@ -105,6 +120,6 @@ impl Cell {
 
 impl From<&str> for Cell {
     fn from(text: &str) -> Self {
-        Self(text.into(), CellType::Untyped)
+        Self(text.into(), CellType::Untyped, false)
     }
 }

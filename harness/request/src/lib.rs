@@ -18,6 +18,7 @@ mod json;
 mod location;
 mod number;
 mod path;
+mod patterns;
 mod request;
 mod response;
 mod schema;
@@ -39,7 +40,7 @@ pub use request::{
     Binary, BoundRequest, MAX_BODY, Method, Part, Request, RowFiles, body_text, has_placeholder, media_type,
 };
 pub use response::{HasUrl, Headers, ResponseView};
-pub use schema::{Call, Files, Schema, SchemaError};
+pub use schema::{Call, Files, Schema, SchemaError, SchemaLimit, SchemaSize};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};

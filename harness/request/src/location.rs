@@ -82,11 +82,12 @@ pub(crate) fn normalize(target: &str) -> String {
     }
     masked.push_str(rest);
     // Browsers turn a backslash into a slash and drop tabs and line breaks; so does the parser, unless they are encoded first.
-    let masked = utf8_percent_encode(&masked, const { &CONTROLS.add(b'\\') });
+    let masked = utf8_percent_encode(&masked, const { &CONTROLS.add(b'\\') }).to_string();
     let Ok(parsed) = Url::parse(&format!("http://host{masked}")) else {
         return target.to_owned();
     };
-    let mut parts = parsed[Position::BeforePath..Position::AfterQuery].split(&marker);
+    let target = request_target(&parsed, &masked);
+    let mut parts = target.split(&marker);
     let mut normalized = parts.next().unwrap_or_default().to_owned();
     for (index, rest) in parts.filter_map(|part| part.split_once('_')) {
         let placeholder = index
@@ -122,7 +123,20 @@ pub(crate) fn resolve(
     if !matches!(url.scheme(), "http" | "https") || !is_among(&url, authorities) {
         return Err(format!("is not on {authority}"));
     }
-    Ok(url[Position::BeforePath..Position::AfterQuery].to_owned())
+    Ok(request_target(&url, reference))
+}
+
+/// The path and query of `url`, which was parsed from `written`. The parser encodes an apostrophe in a query. It is legal there,
+/// and `%27` is not equivalent to it (RFC 3986, section 2.2), for example under a signature; so it stays as written.
+fn request_target(url: &Url, written: &str) -> String {
+    const ILLEGAL_IN_QUERY: &AsciiSet = &ILLEGAL.add(b'"').add(b'<').add(b'>');
+    let before_fragment = written.trim_ascii().split('#').next().unwrap_or_default();
+    match before_fragment.split_once('?') {
+        Some((_, query)) if query.contains('\'') => {
+            format!("{}?{}", url.path(), utf8_percent_encode(query, ILLEGAL_IN_QUERY))
+        }
+        _ => url[Position::BeforePath..Position::AfterQuery].to_owned(),
+    }
 }
 
 /// Whether `url` is on one of these servers.
@@ -166,6 +180,7 @@ mod tests {
     fn a_url_is_split_into_origin_and_target() {
         for (url, origin, target) in [
             ("http://h:1?q=1", "http://h:1", "/?q=1"),
+            ("h?q='a b'%27#'", "h", "/?q='a%20b'%27"),
             ("h:1#top", "h:1", "/"),
             ("h?next=http://a/b", "h", "/?next=http://a/b"),
             ("http://[::1]:1/a/../caf\u{e9}#x", "http://[::1]:1", "/caf%C3%A9"),

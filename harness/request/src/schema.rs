@@ -2,8 +2,10 @@
 
 pub(crate) mod any;
 mod editions;
+mod limits;
 
 use std::fmt::Write as _;
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -18,6 +20,7 @@ use serde_path_to_error::{Deserializer, Path, Segment, Track};
 
 use crate::error::{ParseError, suggest};
 use crate::json::{exact_tree, has_widened_float, may_round};
+pub use limits::{SchemaLimit, SchemaSize};
 
 /// The flag byte that precedes an uncompressed gRPC message.
 const UNCOMPRESSED: u8 = 0;
@@ -26,6 +29,8 @@ const UNCOMPRESSED: u8 = 0;
 #[derive(Clone, Debug)]
 pub struct Schema {
     pool: DescriptorPool,
+    /// The result of [`any::with_placeholder`]. It is a whole copy, so all calls share it.
+    pool_of_calls: Arc<OnceLock<DescriptorPool>>,
 }
 
 /// A unary method with its input and output types.
@@ -53,6 +58,9 @@ impl Files {
         let bytes = STANDARD
             .decode(file)
             .map_err(|error| invalid(error.to_string()))?;
+        SchemaSize::default()
+            .add_file(&bytes)
+            .map_err(|limit| invalid(limit.to_string()))?;
         let file = editions::file(&bytes).map_err(invalid)?;
         let well_known_files = DescriptorPool::global();
         let mut pending = vec![file];
@@ -112,7 +120,10 @@ impl Files {
                 entry.full_name()
             ));
         }
-        Ok(Schema { pool })
+        Ok(Schema {
+            pool,
+            pool_of_calls: Arc::default(),
+        })
     }
 }
 
@@ -121,14 +132,18 @@ impl Files {
 pub enum SchemaError {
     /// It lacks a file that another imports.
     MissingImport(String),
+    /// It exceeds a limit.
+    TooLarge(SchemaLimit),
     /// It is wrong in another way.
     Invalid(String),
 }
 
 impl std::fmt::Display for SchemaError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (Self::MissingImport(why) | Self::Invalid(why)) = self;
-        f.write_str(why)
+        match self {
+            Self::MissingImport(why) | Self::Invalid(why) => f.write_str(why),
+            Self::TooLarge(limit) => write!(f, "{limit}"),
+        }
     }
 }
 
@@ -160,6 +175,9 @@ impl Schema {
     /// # Errors
     /// If the set is invalid or incomplete.
     pub fn decode(set: &[u8]) -> Result<Self, SchemaError> {
+        SchemaSize::default()
+            .add_set(set)
+            .map_err(SchemaError::TooLarge)?;
         let files = Files {
             all: editions::files(set).map_err(SchemaError::Invalid)?,
         };
@@ -189,7 +207,10 @@ impl Schema {
                 "write `GRPC shop.Orders/Create`".to_owned(),
             );
         };
-        let services: Vec<_> = any::with_placeholder(&self.pool).services().collect();
+        let pool = self
+            .pool_of_calls
+            .get_or_init(|| any::with_placeholder(&self.pool));
+        let services: Vec<_> = pool.services().collect();
         let Some(service_descriptor) = services.iter().find(|known| known.full_name() == service) else {
             let names: Vec<&str> = services.iter().map(|known| known.full_name()).collect();
             return invalid(

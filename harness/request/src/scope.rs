@@ -371,7 +371,9 @@ impl Bound {
                 let named = columns
                     .iter()
                     .zip(values.row)
-                    .filter(|(name, _)| !name.is_empty());
+                    // A spreadsheet may add columns without a name, whereas in JSON the empty key is a key.
+                    .filter(|(name, cell)| !name.is_empty() || cell.kind() != CellType::Untyped)
+                    .filter(|(_, cell)| !cell.is_missing());
                 let members = named.map(|(name, cell)| {
                     format!("{}:{}", serde_json::Value::from(name.as_str()), cell.to_json())
                 });

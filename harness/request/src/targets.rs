@@ -1,13 +1,20 @@
 //! Files of requests in the two formats of vegeta: blocks of `METHOD URL`, headers and `@body-file`, or a JSON object a line.
 
+use std::collections::HashMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use crate::error::suggest;
 use crate::location::split_origin;
-use crate::request::{Method, Request, body_text, is_header_name};
+use crate::request::{Binary, Method, Request, body_text, is_header_name};
 use crate::template::Template;
+
+/// The most requests of a file, as many as a table has rows. Each takes about a kilobyte of memory, however short it is.
+const MAX_TARGETS: usize = 2_000_000;
+/// The most bytes of all the body files. A file counts each time it is named, because an agent gets that many copies.
+const MAX_BODIES_BYTES: usize = 256 << 20;
 
 /// Returns the content of a body file.
 type ReadBodyFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
@@ -30,6 +37,14 @@ pub struct Target {
 pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
     let first = text.lines().find(|line| has_content(line));
     let is_json = first.is_some_and(|line| line.trim_start().starts_with(['{', '[']));
+    let is_request = |line: &&str| {
+        has_content(line) && !line.trim_start().starts_with('@') && parse_header(line.trim()).is_none()
+    };
+    if text.lines().filter(is_request).nth(MAX_TARGETS).is_some() {
+        return Err(format!(
+            "it has more than {MAX_TARGETS} requests; use a part of them, since they are sent in rotation"
+        ));
+    }
     let targets = if is_json {
         parse_json_lines(text)
     } else {
@@ -48,6 +63,8 @@ fn has_content(line: &str) -> bool {
 
 fn parse_blocks(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
     let mut targets: Vec<Target> = Vec::new();
+    let mut bodies: HashMap<&str, Body> = HashMap::new();
+    let mut bodies_bytes = 0;
     // Whether lines may still belong to the last request.
     let mut in_block = false;
     for (index, line) in text.lines().enumerate() {
@@ -61,8 +78,19 @@ fn parse_blocks(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, Strin
             && in_block
             && let Some(last) = targets.last_mut()
         {
-            let body = read(file.trim()).map_err(|why| format!("line {line_number}: {why}"))?;
-            set_body(&mut last.request, body);
+            let file = file.trim();
+            if !bodies.contains_key(file) {
+                let bytes = read(file).map_err(|why| format!("line {line_number}: {why}"))?;
+                bodies.insert(file, Body::new(bytes));
+            }
+            bodies_bytes += bodies[file].size();
+            if bodies_bytes > MAX_BODIES_BYTES {
+                return error_in_line(&format!(
+                    "the bodies together are larger than {} MiB",
+                    MAX_BODIES_BYTES >> 20
+                ));
+            }
+            bodies[file].attach_to(&mut last.request);
             in_block = false;
         } else if let Some((name, value)) = parse_header(line)
             && in_block
@@ -97,10 +125,32 @@ fn parse_header(line: &str) -> Option<(&str, &str)> {
         .then(|| (name, value.trim()))
 }
 
-fn set_body(request: &mut Request, body: Vec<u8>) {
-    match body_text(&body) {
-        Some(text) => request.body = Some(Template::literal(text)),
-        None => request.binary = Some(body.into()),
+/// A body, whose memory all requests that send it share.
+enum Body {
+    Text(Template),
+    Binary(Binary),
+}
+
+impl Body {
+    fn new(bytes: Vec<u8>) -> Self {
+        match body_text(&bytes) {
+            Some(text) => Self::Text(Template::literal(text)),
+            None => Self::Binary(bytes.into()),
+        }
+    }
+
+    fn size(&self) -> usize {
+        match self {
+            Self::Text(template) => template.text().len(),
+            Self::Binary(binary) => binary.bytes().len(),
+        }
+    }
+
+    fn attach_to(&self, request: &mut Request) {
+        match self {
+            Self::Text(template) => request.body = Some(template.clone()),
+            Self::Binary(binary) => request.binary = Some(binary.clone()),
+        }
     }
 }
 
@@ -156,7 +206,7 @@ fn parse_json_target(line: &str, line_number: usize) -> Result<Target, String> {
         let bytes = STANDARD
             .decode(body)
             .map_err(|_| "`body` must be a string in base64")?;
-        set_body(&mut target.request, bytes);
+        Body::new(bytes).attach_to(&mut target.request);
     }
 
     let invalid_headers = "`header` must map header names to lists of strings";
@@ -254,5 +304,17 @@ mod tests {
                 "{text}: {why}"
             );
         }
+    }
+
+    #[test]
+    fn a_body_is_held_once_and_a_file_has_limits() {
+        let read = |_: &str| Ok(vec![b'x'; 1 << 20]);
+        let all = targets(&"PUT /\n@body\n".repeat(256), &read).unwrap();
+        let address = |target: &Target| target.request.body.as_ref().unwrap().text().as_ptr();
+        assert_eq!(address(&all[0]), address(&all[255]));
+
+        let refusal = |block: &str, count| targets(&block.repeat(count), &read).unwrap_err();
+        assert!(refusal("PUT /\n@body\n", 257).contains("line 514: the bodies together"));
+        assert!(refusal("GET /\n", MAX_TARGETS + 1).contains("more than 2000000 requests"));
     }
 }

@@ -1,6 +1,6 @@
 //! Recognizes rows that a spreadsheet has for its human reader: units below the names of the columns, and totals at the end.
 //!
-//! Such a row could also be data, so it is refused, and not dropped.
+//! Such a row could also be data, so it is read like any other, with a warning.
 
 use csv::ByteRecord;
 
@@ -114,21 +114,17 @@ impl Annotations {
         self.totals_line = is_totals.then_some(line);
     }
 
-    /// Takes the error for the row of units, or else for the row of totals. Called after the last row.
-    pub(crate) fn take_error(&mut self) -> Option<TableError> {
-        let Self {
-            units_line,
-            totals_line,
-            ..
-        } = std::mem::take(self);
-        if let Some(line) = units_line {
-            let message = "this row seems to give the units of the columns";
-            return Some(
-                TableError::new(message, "remove it; if it is data, move it further down").at_line(line),
-            );
-        }
-        let line = totals_line?;
-        let message = "the last row seems to give the totals of the columns";
-        Some(TableError::new(message, "remove it; if it is data, move it further up").at_line(line))
+    /// The warnings for the row of units and the row of totals. Called after the last row.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = TableError> {
+        let rows = [
+            (self.units_line, "this row seems to give the units of the columns"),
+            (
+                self.totals_line,
+                "the last row seems to give the totals of the columns",
+            ),
+        ];
+        rows.into_iter().filter_map(|(line, message)| {
+            Some(TableError::new(message, "it is used as data unless you remove it").at_line(line?))
+        })
     }
 }

@@ -187,12 +187,7 @@ impl Columns {
         loop {
             match objects.next() {
                 Ok(Some((_, entries))) => {
-                    for (key, _) in entries {
-                        columns.0.entry(key).or_insert_with_key(|key| {
-                            names.push(key.clone());
-                            names.len() - 1
-                        });
-                    }
+                    columns.add_keys(&entries, &mut names);
                 }
                 Ok(None) => return Ok((names, columns)),
                 // The sample may end within an object. A real error is met again when the rows are read.
@@ -202,19 +197,27 @@ impl Columns {
         }
     }
 
-    /// Puts the values into the order of the columns; a key that is missing is empty.
+    /// Gives each new key a column, and appends it to `names`.
+    fn add_keys(&mut self, entries: &[(String, Field)], names: &mut Vec<String>) {
+        for (key, _) in entries {
+            if !self.0.contains_key(key) {
+                self.0.insert(key.clone(), names.len());
+                names.push(key.clone());
+            }
+        }
+    }
+
+    /// Puts the values into the order of the columns; a key that is missing is empty. New keys are appended to `names`.
     pub(crate) fn in_order(
-        &self,
+        &mut self,
         line: u64,
         entries: Vec<(String, Field)>,
+        names: &mut Vec<String>,
     ) -> Result<(Vec<String>, Vec<JsonType>), TableError> {
+        self.add_keys(&entries, names);
         let mut values: Vec<Option<Field>> = vec![None; self.0.len()];
         for (key, value) in entries {
-            let Some(&column) = self.0.get(&key) else {
-                let message = format!("the key {} is not in the first lines of the file", quoted(&key));
-                let help = "write every key into the first object, with `null` if empty";
-                return Err(TableError::new(message, help).at_line(line));
-            };
+            let column = self.0[&key];
             if values[column].is_some() {
                 let message = format!("the key {} is there twice", quoted(&key));
                 return Err(TableError::new(message, "leave one out").at_line(line));

@@ -1,5 +1,5 @@
 //! Wraps the `csv` reader to add what it lacks here: the line on which each record begins, a limit on the size of a
-//! record, and an error for a quote that is never closed.
+//! record, an error for a quote that is never closed, and quotes that are part of a text.
 
 use std::io::{self, BufRead, Read};
 
@@ -77,30 +77,83 @@ impl<R: BufRead> Records<R> {
     /// the record has no quote.
     pub(crate) fn quoted_lengths(&self, lengths: &mut Vec<usize>) {
         lengths.clear();
-        let raw_record = &self.reader.get_ref().raw_record;
-        if !raw_record.contains(&b'"') {
-            return;
+        lengths.extend(self.raw_fields().map(|field| field.quoted_length));
+    }
+
+    /// Gives a field such as `"Best" lamp` its quotes back. `csv` drops them, although they do not enclose the field.
+    pub(crate) fn restore_literal_quotes(&self, record: &mut ByteRecord) -> Result<(), TableError> {
+        if !self.raw_fields().any(|field| field.has_text_after_quotes) {
+            return Ok(());
         }
-        let is_break = |byte: &&u8| matches!(byte, b'\n' | b'\r');
-        let mut bytes = raw_record.iter().skip_while(is_break).copied().peekable();
-        loop {
-            let mut length = 0;
-            if bytes.next_if_eq(&b'"').is_some() {
-                // Counts up to the closing quote. A doubled quote stands for one byte of the field.
-                while bytes
-                    .next()
-                    .is_some_and(|byte| byte != b'"' || bytes.next_if_eq(&b'"').is_some())
-                {
-                    length += 1;
-                }
+        // Such quotes are more likely those of two cells, and all between them would be lost.
+        let ends_cell = |byte: &u8| is_line_break(*byte) || (*byte == b'\t' && self.separator == b'\t');
+        let mut restored = ByteRecord::new();
+        for (raw, parsed) in self.raw_fields().zip(&*record) {
+            if raw.has_text_after_quotes && raw.bytes.iter().any(ends_cell) {
+                return Err(TableError::new(
+                    "a cell begins with a quote that seems to be closed only in another cell",
+                    "put the whole cell into quotes, and write a quote inside of quotes twice: `\"\"`",
+                ));
             }
-            lengths.push(length);
-            // Skips to the next field, if there is one.
-            if !bytes.any(|byte| byte == self.separator) {
-                return;
-            }
+            restored.push_field(if raw.has_text_after_quotes {
+                raw.bytes
+            } else {
+                parsed
+            });
+        }
+        *record = restored;
+        Ok(())
+    }
+
+    /// The fields of the last record as the file has them; none if the record has no quote.
+    fn raw_fields(&self) -> impl Iterator<Item = RawField<'_>> {
+        let raw_record = &self.reader.get_ref().raw_record;
+        let start = raw_record.iter().take_while(|byte| is_line_break(**byte)).count();
+        let mut rest = raw_record.contains(&b'"').then_some(&raw_record[start..]);
+        let separator = self.separator;
+        std::iter::from_fn(move || {
+            let field = RawField::at_start_of(rest?, separator);
+            rest = rest?[field.bytes.len()..].strip_prefix(&[separator]);
+            Some(field)
+        })
+    }
+}
+
+/// A field with its quotes.
+struct RawField<'a> {
+    bytes: &'a [u8],
+    /// The length of the text within the quotes that it begins with, where a doubled quote counts once.
+    quoted_length: usize,
+    has_text_after_quotes: bool,
+}
+
+impl<'a> RawField<'a> {
+    fn at_start_of(text: &'a [u8], separator: u8) -> Self {
+        let (mut quoted_length, mut unquoted) = (0, text);
+        if let Some(mut inside) = text.strip_prefix(b"\"") {
+            unquoted = loop {
+                inside = match inside {
+                    [b'"', b'"', rest @ ..] => rest,
+                    [b'"', rest @ ..] => break rest,
+                    [_, rest @ ..] => rest,
+                    [] => break inside,
+                };
+                quoted_length += 1;
+            };
+        }
+        let quotes_end = text.len() - unquoted.len();
+        let mut pieces = unquoted.split(|byte| *byte == separator || is_line_break(*byte));
+        let tail = pieces.next().unwrap_or_default();
+        Self {
+            bytes: &text[..quotes_end + tail.len()],
+            quoted_length,
+            has_text_after_quotes: quotes_end > 0 && !tail.trim_ascii().is_empty(),
         }
     }
+}
+
+const fn is_line_break(byte: u8) -> bool {
+    matches!(byte, b'\n' | b'\r')
 }
 
 /// A field without the blanks around it. Those among its first `quoted_length` bytes are part of it (RFC 4180, section 2).

@@ -15,7 +15,7 @@ use crate::records::trimmed;
 pub struct Row {
     /// The line it begins in, from 1.
     pub line: u64,
-    /// One text for each column.
+    /// One text for each column that is known so far.
     pub fields: Vec<String>,
     /// In JSON Lines, the type of each field; otherwise empty.
     pub types: Vec<JsonType>,
@@ -24,8 +24,10 @@ pub struct Row {
 /// The type of a field in JSON Lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum JsonType {
-    /// `null`, or the key is missing; the text is empty.
+    /// The object lacks the key; the text is empty.
     #[default]
+    Missing,
+    /// `null`; the text is empty.
     Null,
     /// The text is the string's content.
     String,

@@ -30,8 +30,7 @@ const MAX_LISTED_COLUMNS: usize = 20;
 /// A table: fields separated by `,`, `;`, tab or `|` below a row of names, or JSON Lines.
 ///
 /// It is an iterator of [`Row`]s; use [`Table::advance`] to read numbers, or a few columns of many. After a problem there are no
-/// more rows. The iterator ends with an error if a row gave units or totals; a caller of `advance` knows its columns, and can tell
-/// such rows apart by itself.
+/// more rows.
 pub struct Table {
     file: Option<String>,
     headers: Vec<String>,
@@ -97,11 +96,16 @@ impl Table {
         columns: &[String],
     ) -> Result<Self, TableError> {
         let table = Self::read_header(source, name, columns).map_err(|problem| problem.in_file(name))?;
-        if table.headers.len() > MAX_COLUMNS {
-            let message = format!("the table has more than {MAX_COLUMNS} columns");
-            return Err(TableError::new(message, "leave out those that are not used").in_file(name));
-        }
+        table.check_width().map_err(|problem| problem.in_file(name))?;
         Ok(table)
+    }
+
+    fn check_width(&self) -> Result<(), TableError> {
+        if self.headers.len() > MAX_COLUMNS {
+            let message = format!("the table has more than {MAX_COLUMNS} columns");
+            return Err(TableError::new(message, "leave out those that are not used"));
+        }
+        Ok(())
     }
 
     /// Detects the encoding and format from the start of the file, and reads up to the first row of data.
@@ -192,12 +196,19 @@ impl Table {
         self.doubtful_title.as_deref()
     }
 
+    /// The rows that seem to give units or totals instead of data. Complete once all rows are read.
+    pub fn warnings(&self) -> impl Iterator<Item = TableError> {
+        self.annotations
+            .warnings()
+            .map(|warning| warning.in_file(self.file()))
+    }
+
     /// What the file is called in messages.
     pub fn file(&self) -> Option<&str> {
         self.file.as_deref()
     }
 
-    /// The names of the columns, in the order of the file.
+    /// The names of the columns, in the order of the file. In a long JSON file, a later row can add some.
     pub fn headers(&self) -> &[String] {
         &self.headers
     }
@@ -283,7 +294,8 @@ impl Table {
                 let Some((line, entries)) = objects.next()? else {
                     return Ok(None);
                 };
-                let (fields, types) = columns.in_order(line, entries)?;
+                let (fields, types) = columns.in_order(line, entries, &mut self.headers)?;
+                self.check_width().map_err(|problem| problem.at_line(line))?;
                 (self.record, self.types) = (fields.into(), types);
                 Ok(Some(line))
             }
@@ -304,6 +316,9 @@ impl Table {
                 // A table that was copied from Markdown ends with a fence.
                 let is_fence = self.record.len() == 1 && self.record[0].trim_ascii() == b"```";
                 records.quoted_lengths(&mut self.quoted_lengths);
+                records
+                    .restore_literal_quotes(&mut self.record)
+                    .map_err(|problem| problem.at_line(line))?;
                 let is_blank =
                     self.record.iter().all(is_empty) && self.quoted_lengths.iter().all(|length| *length == 0);
                 if !is_fence && !is_blank {
@@ -319,17 +334,13 @@ impl Iterator for Table {
     type Item = Result<Row, TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let columns = self.headers.len();
         let record = match self.advance() {
             Ok(Some(record)) => record,
-            Ok(None) => {
-                // The iteration simply ends, unless there was a row of units or totals.
-                let error = self.annotations.take_error()?;
-                return Some(Err(error.in_file(self.file.as_deref())));
-            }
+            Ok(None) => return None,
             Err(problem) => return Some(Err(problem)),
         };
-        let fields = (0..columns).map(|column| record.text(column).map(|text| text.into_owned()));
+        let fields =
+            (0..record.headers.len()).map(|column| record.text(column).map(|text| text.into_owned()));
         let (line, fields) = (record.line, fields.collect::<Result<_, _>>());
         let types = std::mem::take(&mut self.types);
         let row = fields.map(|fields| Row { line, fields, types });

@@ -183,7 +183,7 @@ fn json_lines_are_a_table() {
     );
     let types: Vec<_> = table.map(|row| row.unwrap().types).collect();
     let (null, string, other) = (JsonType::Null, JsonType::String, JsonType::Other);
-    assert_eq!(types, [[other, string, null], [other, null, other]]);
+    assert_eq!(types, [[other, string, JsonType::Missing], [other, null, other]]);
     assert!(error_of("[\n{\"a\": 1},\n2]").contains("line 3: this is not an object"));
     assert!(error_of("[\n{\"a\": 1},").contains("not closed"));
     assert!(error_of("{\n\"a\": 1}\n").contains("not one object a line"));
@@ -345,20 +345,28 @@ fn a_short_header_is_not_taken_for_a_title() {
 }
 
 #[test]
-fn a_row_of_units_or_of_totals_is_not_read_as_data() {
+fn a_row_of_units_or_of_totals_is_read_with_a_warning() {
+    let warnings_of = |text: &str| {
+        let mut table = open(text).unwrap();
+        assert!(table.by_ref().map(Result::unwrap).count() >= 3, "{text}");
+        table
+            .warnings()
+            .map(|warning| warning.to_string())
+            .collect::<String>()
+    };
     let (header, rows) = ("item,mass,price\n", "tea,2,3.5\nrice,5,1\n");
     for units in [",kg,EUR", "-,(lb),[$]", ",-,-"] {
-        let error = error_of(format!("{header}{units}\n{rows}"));
+        let warning = warnings_of(&format!("{header}{units}\n{rows}"));
         assert!(
-            error.contains("line 2: this row seems to give the units"),
-            "{error}"
+            warning.contains("line 2: this row seems to give the units"),
+            "{warning}"
         );
     }
     for totals in ["Total,7,4.5", "SUM:,,4.5\n\nSource: the shop"] {
-        let error = error_of(format!("{header}{rows}{totals}\n"));
+        let warning = warnings_of(&format!("{header}{rows}{totals}\n"));
         assert!(
-            error.contains("line 4: the last row seems to give the totals"),
-            "{error}"
+            warning.contains("line 4: the last row seems to give the totals"),
+            "{warning}"
         );
     }
 
@@ -370,6 +378,33 @@ fn a_row_of_units_or_of_totals_is_not_read_as_data() {
         "size,shape\ns,-\nm,round\nl,flat\n".to_owned(),
         "word\nsum\nkg\ntotal\n".to_owned(),
     ] {
-        assert_eq!(read(&data).unwrap().len(), 3, "{data}");
+        assert_eq!(warnings_of(&data), "", "{data}");
     }
+}
+
+#[test]
+fn quotes_that_do_not_enclose_a_cell_are_part_of_it() {
+    for separator in ["\t", ",", ";"] {
+        for cell in [
+            "\"Best\" lamp",
+            "\"\"x",
+            "\"a\" or \"b\"",
+            "\"a\"\"b\"c",
+            "5\" nail",
+        ] {
+            let text = format!("a|b|c\r\n{cell}|\" x\"|{cell}\r\n1|{cell}|").replace('|', separator);
+            assert_eq!(
+                fields(&read(text).unwrap()),
+                [[cell, " x", cell], ["1", cell, ""]]
+            );
+        }
+    }
+    assert!(error_of("a\tb\n1\t\"open\n2\t\"Best\" lamp\n").contains("line 2: a cell begins with a quote"));
+}
+
+#[test]
+fn a_key_may_first_appear_late_in_a_file() {
+    let mut table = open(format!("{{\"a\": \"{}\"}}\n{{\"b\": 1}}\n", "x".repeat(300_000))).unwrap();
+    assert_eq!(table.nth(1).unwrap().unwrap().fields, ["", "1"]);
+    assert_eq!(table.headers(), ["a", "b"]);
 }

@@ -135,7 +135,7 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
         };
 
         // One iteration is one pass through a scenario, or else each request of the load once.
-        let mut iterations = spec.requests.len().max(1) as u32;
+        let mut iterations = tally_load::request_count(service, &spec).max(1) as u32;
         match &mut spec.scenario {
             Some(scenario) => {
                 iterations = 1;
@@ -147,7 +147,12 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
                     step.is_optional = true;
                 }
             }
-            None => spec.think = None,
+            None => {
+                spec.think = None;
+                // The phase must not end before the last request is sent.
+                let slowest = service.connection.deadline().saturating_mul(iterations);
+                measure = measure.max(slowest.min(Duration::from_hours(24)));
+            }
         }
         spec.iterations = Iterations {
             total: Some(iterations),

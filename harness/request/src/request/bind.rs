@@ -117,14 +117,14 @@ impl Request {
             row_files: self
                 .row_files
                 .as_ref()
-                .map(|files| files.bind(scope))
+                .map(|files| files.bind(scope).map(Box::new))
                 .transpose()?,
-            multipart: Multipart::bind(&self.parts, scope)?,
+            multipart: Multipart::bind(&self.parts, scope)?.map(Box::new),
             default_header_lines,
             headers,
             body,
             message: message.transpose()?,
-            call,
+            call: call.map(Box::new),
             has_content_length,
             detects_json_body,
             is_secure: false,
@@ -146,7 +146,7 @@ impl Request {
                 .any(|(other, _)| other.eq_ignore_ascii_case(name))
         };
         let inherited = common.iter().filter(|(name, _)| !is_overridden(name));
-        let mut headers = Vec::new();
+        let mut headers = Vec::with_capacity(common.len() + self.headers.len());
         for (name, value) in inherited.chain(&self.headers) {
             check_header(name, value)?;
             headers.push((name.clone(), value.bind(scope, Within::Header)?));

@@ -8,7 +8,7 @@ use super::row_files::BoundRowFiles;
 use super::{Binary, Method};
 use crate::check::BoundCheck;
 use crate::error::ParseError;
-use crate::location::{encode_illegal, foreign_origin, resolve};
+use crate::location::{encode_illegal, foreign_origin, resolve, split_origin};
 use crate::schema::Call;
 use crate::scope::Values;
 use crate::template::{BoundTemplate, Template};
@@ -19,6 +19,8 @@ thread_local! {
 }
 
 /// A request with everything resolved except the per-request values.
+///
+/// A targets file makes millions of these, so the large parts that few requests have are boxed.
 #[derive(Clone, Debug)]
 pub struct BoundRequest {
     pub(super) method: Method,
@@ -39,10 +41,10 @@ pub struct BoundRequest {
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) binary: Option<Binary>,
-    pub(super) row_files: Option<BoundRowFiles>,
-    pub(super) multipart: Option<Multipart>,
+    pub(super) row_files: Option<Box<BoundRowFiles>>,
+    pub(super) multipart: Option<Box<Multipart>>,
     /// The gRPC method, if the request is a gRPC call.
-    pub(super) call: Option<Call>,
+    pub(super) call: Option<Box<Call>>,
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     /// Whether the user has set `Content-Length`.
@@ -124,8 +126,8 @@ impl crate::response::HasUrl for BoundRequest {
 
 impl BoundRequest {
     /// What it calls, if it is a gRPC call.
-    pub const fn call(&self) -> Option<&Call> {
-        self.call.as_ref()
+    pub fn call(&self) -> Option<&Call> {
+        self.call.as_deref()
     }
 
     /// The arguments of each command; none for HTTP and gRPC.
@@ -259,7 +261,8 @@ impl BoundRequest {
         let resolved = if target.starts_with('/') {
             Ok(target)
         } else if given.contains("://") {
-            resolve(&target, &self.authorities, std::iter::empty())
+            // Resolving only shows that the URL is on this server; its result is normalized.
+            resolve(&target, &self.authorities, std::iter::empty()).map(|_| split_origin(&target).1)
         } else {
             Err("does not begin with `/`".to_owned())
         };

@@ -89,6 +89,8 @@ pub(super) fn files(set: &[u8]) -> Result<Vec<FileDescriptorProto>, String> {
 /// If the bytes are not a valid descriptor, or its syntax is unknown.
 pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
     let mut file = FileDescriptorProto::decode(bytes).map_err(|error| error.to_string())?;
+    // Comments and positions are most of a descriptor that has them.
+    file.source_code_info = None;
     match file.syntax() {
         "" => file.syntax = None,
         "proto2" | "proto3" => {}

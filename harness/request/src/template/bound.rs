@@ -19,7 +19,7 @@ impl Template {
     /// # Errors
     /// If it contains an unknown name.
     pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
-        let mut bound = BoundTemplate::from_pieces(Vec::new());
+        let mut bound = BoundTemplate::from_pieces(Vec::with_capacity(self.parts.len()));
         let mut quotes = QuoteTracker::default();
         let is_one_value = self.is_one_value();
 

@@ -2,6 +2,7 @@
 
 mod proof;
 
+use std::io::{self, Read as _};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
@@ -95,13 +96,27 @@ fn load_public_keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> 
 }
 
 fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
-    let parsed = std::fs::read_to_string(path)
+    let parsed = read_limited(path)
         .map_err(|error| error.to_string())
         .and_then(|text| parse(text.trim_start_matches(BYTE_ORDER_MARK)));
     parsed.map_err(|error| {
         output.error(&format!("{}: {error}", path.display()), Some(help));
         Exit::BadInput
     })
+}
+
+fn read_limited(path: &Path) -> io::Result<String> {
+    const MAX_FILE_BYTES: u64 = 256 << 20;
+    let mut bytes = Vec::new();
+    let mut file = std::fs::File::open(path)?.take(MAX_FILE_BYTES);
+    file.read_to_end(&mut bytes)?;
+    if file.into_inner().read(&mut [0])? > 0 {
+        return Err(io::Error::other(format!(
+            "it is larger than {} MiB",
+            MAX_FILE_BYTES >> 20
+        )));
+    }
+    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not valid UTF-8"))
 }
 
 /// `curl -o` also saves a refusal, whose message says more than the parser's.
