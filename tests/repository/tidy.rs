@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 mod arrows;
 mod circles;
+mod features;
 mod fences;
 mod gate;
 mod sources;
