@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use serde_json::json;
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -105,5 +107,48 @@ fn only_a_disturbed_run_is_repeated_and_only_once() {
         assert_eq!(repeat.output().unwrap().status.code(), Some(code));
         let read = |name| std::fs::read_to_string(folder.path().join(name)).unwrap();
         assert_eq!((read("runs").len(), read("log").trim()), (runs, output));
+    }
+}
+
+#[test]
+fn no_script_counts_an_inconclusive_run_as_a_pass() {
+    if !crate::skip::installed(&["python3"]) {
+        return;
+    }
+    let counts = json!({"offered": 5, "sent": 5, "answered": 5});
+    let steps = ["create", "read", "update", "delete"]
+        .map(|step| json!({"name": format!("shop.{step}"), "counts": counts}));
+    // Tally's exit code, whether its generator was punctual, the first words that are printed, and whether the script succeeds.
+    for (code, is_punctual, words, succeeds) in [
+        (0, true, &["ok"][..], true),
+        (3, false, &["busy", "busy", "skipped"], true),
+        (3, true, &["WRONG"], false),
+        (1, false, &["WRONG"], false),
+    ] {
+        let trial = json!({
+            "generator": {"valid": is_punctual},
+            "faults": [{"effective": true, "healed": true}],
+            "summary": {"windows": [{"name": "always", "counts": counts}], "breakdown": {"endpoints": steps}},
+            "correctness": {
+                "reads": 5, "lost": 0, "wrong": 0, "duplicated": 0, "unmet": 0,
+                "checkers": [{"validity": "valid"}, {"validity": "valid"}],
+            },
+        });
+        let report = json!({"exit_code": code, "sentence": "", "warnings": [], "trials": [trial]});
+        let document = json!({"experiments": [{"report": report}]}).to_string();
+        for suite in ["apps", "logins", "zoo"] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut judge = Command::new(root().join("tests/support/judge"));
+            judge.arg(root().join(format!("tests/{suite}/verdict.py")));
+            judge.args(["kept", "run.json", "echo", &document]);
+            let output = judge.current_dir(&folder).output().unwrap();
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            let printed: Vec<_> = text.lines().filter_map(|line| line.split(':').next()).collect();
+            assert_eq!(
+                (&printed[..], output.status.success()),
+                (words, succeeds),
+                "{suite}: {text}"
+            );
+        }
     }
 }
