@@ -6,7 +6,6 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -14,11 +13,15 @@ use serde_json::Value;
 
 #[path = "skip.rs"]
 mod skip;
+#[path = "turns.rs"]
+mod turns;
 #[path = "verdict.rs"]
 mod verdict;
 
 #[allow(unused_imports, reason = "not every test program needs another program")]
 pub(crate) use skip::{installed, skip};
+#[allow(unused_imports, reason = "not every test program takes every kind of turn")]
+pub(crate) use turns::{in_turns, service_turn, turn};
 use verdict::Untimed;
 
 /// The longest that a test waits for an event; far more than a busy machine needs.
@@ -28,61 +31,6 @@ const PATIENCE: Duration = Duration::from_mins(5);
 const PATIENCE_WITH_PROGRESS: Duration = Duration::from_mins(20);
 /// The polling interval for conditions that have no event.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-
-/// A counting semaphore: the free slots, and the signal that one was released.
-type Places = (Mutex<u32>, Condvar);
-
-/// Platforms at a time. Each has two dozen processes, which mostly wait.
-const PLATFORMS: u32 = 3;
-
-static PLATFORM_TURNS: Places = (Mutex::new(PLATFORMS), Condvar::new());
-static SERVICE_TURNS: Places = (Mutex::new(3), Condvar::new());
-
-/// Slots that are held until this is dropped.
-pub(crate) struct Turn(&'static Places, u32);
-
-fn take(places: &'static Places, count: u32) -> Turn {
-    let (free, changed) = places;
-    let free = free.lock().unwrap_or_else(PoisonError::into_inner);
-    let enough = changed.wait_while(free, |free| *free < count);
-    *enough.unwrap_or_else(PoisonError::into_inner) -= count;
-    Turn(places, count)
-}
-
-/// Waits until a platform may be started.
-pub(crate) fn turn() -> Turn {
-    take(&PLATFORM_TURNS, 1)
-}
-
-/// Runs all cases, each with a platform of its own, as many at a time as there are slots.
-pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, run: impl Fn(T) + Sync) {
-    std::thread::scope(|scope| {
-        for case in cases {
-            scope.spawn(|| {
-                let _turn = turn();
-                run(case);
-            });
-        }
-    });
-}
-
-/// Waits until no other platform runs, for a test that needs the CPUs.
-pub(crate) fn turn_alone() -> Turn {
-    take(&PLATFORM_TURNS, PLATFORMS)
-}
-
-/// Waits until a service may be loaded.
-pub(crate) fn service_turn() -> Turn {
-    take(&SERVICE_TURNS, 1)
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        let (free, changed) = self.0;
-        *free.lock().unwrap_or_else(PoisonError::into_inner) += self.1;
-        changed.notify_all();
-    }
-}
 
 /// Waits until `look` returns a value; otherwise fails and names `what`.
 pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
