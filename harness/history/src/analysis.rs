@@ -65,7 +65,7 @@ pub struct Analysis {
     faults: Vec<FaultRecord>,
     /// When the last successful response arrived.
     last_arrival: Option<u64>,
-    /// The longest time from due to a response.
+    /// The longest time from due to a response, or until the client gave up.
     longest_duration: u64,
     /// When the load stopped, if [`Analysis::set_load_end`] has stated it.
     load_end: Option<u64>,
@@ -141,7 +141,7 @@ impl Analysis {
         };
         let Some(row) = row else { return };
         self.last_arrival = self.last_arrival.max(row.arrival());
-        self.longest_duration = self.longest_duration.max(row.duration().unwrap_or(0));
+        self.longest_duration = self.longest_duration.max(row.waited().unwrap_or(0));
         self.rows.push(row);
     }
 

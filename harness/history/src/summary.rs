@@ -287,6 +287,10 @@ pub struct FaultTimes {
     /// The longest time between two successive successful responses, of whatever request, that overlaps the time of the fault.
     #[serde(default)]
     pub answer_gap: Option<u64>,
+    /// The longest that a request which was open during the fault waited: from when it was due until its response, or until
+    /// the client gave up. None without such a request, if one of them has no known end, and in older summaries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub longest_wait: Option<u64>,
 }
 
 /// The summary of a trial.

@@ -246,6 +246,22 @@ fn a_gap_at_the_start_or_the_end_of_the_load_is_not_overlooked() {
 }
 
 #[test]
+fn the_longest_wait_of_a_fault_is_that_of_a_request_that_was_open_during_it() {
+    let longest_wait = |slow_due: u64, wait: u64| {
+        let fault = FaultRecord::planned("crash", "kill", "service", 1_000 * MS, 500 * MS);
+        let requests = (0..3_000)
+            .step_by(10)
+            .map(|due| (due, due + if due == slow_due { wait } else { 1 }, false));
+        let summary = of_requests(requests, &[fault]).summary(Window::ALWAYS);
+        summary.faults[0].longest_wait.map(|wait| wait / MS)
+    };
+    assert_eq!(longest_wait(990, 20_000), Some(20_000), "in flight at its start");
+    assert_eq!(longest_wait(1_490, 700), Some(700), "due before its end");
+    assert_eq!(longest_wait(100, 800), Some(1), "answered before it");
+    assert_eq!(longest_wait(1_500, 800), Some(1), "due after it");
+}
+
+#[test]
 fn a_load_with_very_many_urls_has_a_bounded_number_of_endpoints() {
     let analysis = trial(
         |_, _, _| false,

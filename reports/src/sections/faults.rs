@@ -20,6 +20,11 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     let is_terminal = doc.shows(Summary) && !is_page;
     let has_losses = correctness.is_some_and(|correctness| correctness.suspected_faults().next().is_some());
     let has_problems = trial.faults.iter().any(|fault| why_unverified(fault).is_some());
+    let has_waits = trial
+        .faults
+        .iter()
+        .any(|fault| longest_wait(trial, fault).is_some());
+    let time_cell = |nanos: Option<u64>| Text::from(nanos.map(unit::nanos).unwrap_or_default());
     let step_cell = |fault: &FaultRecord, step: Option<&Effect>| {
         let evidence = match step {
             Some(step) if is_page => step.evidence.as_str(),
@@ -29,7 +34,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     };
 
     // Each column: its heading, whether it is shown, and its cell for a fault.
-    let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 9] = [
+    let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 10] = [
         ("planned", is_page || has_problems, &|fault| {
             format!(
                 "at {} for {}",
@@ -57,10 +62,10 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
         }),
         ("healed", true, &|fault| step_cell(fault, fault.healed.as_ref())),
         ("longest gap in responses", true, &|fault| {
-            longest_gap(trial, fault)
-                .map(unit::nanos)
-                .unwrap_or_default()
-                .into()
+            time_cell(longest_gap(trial, fault))
+        }),
+        ("longest wait", has_waits, &|fault| {
+            time_cell(longest_wait(trial, fault))
         }),
         (
             LOST_WRITES,
@@ -151,6 +156,9 @@ pub(super) fn summary_line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     if fault.aftermath.unproven && why_unverified(fault).is_none() {
         result.insert_str(0, "no `proof` of its effect; ");
     }
+    if let Some(wait) = longest_wait(trial, fault).filter(|_| why_unverified(fault).is_none()) {
+        result += &format!(", longest wait {}", unit::nanos(wait));
+    }
     let mut at = unit::moment(fault.effective.as_ref().map_or(fault.planned, |effect| effect.at));
     if let Some(warmup) = warmup_length(trial) {
         at += &format!(" (with {warmup} of warm-up)");
@@ -212,6 +220,11 @@ pub(super) fn why_unverified(fault: &FaultRecord) -> Option<&str> {
 fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
     let mut times = trial.summary.faults.iter();
     times.find(|times| times.name == fault.name)?.answer_gap
+}
+
+fn longest_wait(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
+    let mut times = trial.summary.faults.iter();
+    times.find(|times| times.name == fault.name)?.longest_wait
 }
 
 /// Writes percentiles (by nearest rank) of the longest gap in responses, for each kind and role of fault that was

@@ -1,5 +1,5 @@
-//! Computes for each fault the time to detect it, the time to recover, and the longest gap between successful
-//! responses.
+//! Computes for each fault the time to detect it, the time to recover, the longest gap between successful
+//! responses, and the longest wait of a request.
 //!
 //! It also reports their *coverage*: whether the situations occurred without which these times mean nothing, such as
 //! requests during the fault. Older trials lack `has_coverage`, and keep the rules by which they were first judged.
@@ -11,6 +11,7 @@ use super::{Analysis, gaps};
 use crate::coverage::Coverage;
 use crate::metric::{Function, Metric, Source, of_faults};
 use crate::record::FaultRecord;
+use crate::row::End;
 use crate::selection::Selection;
 use crate::summary::{FaultTimes, Summary};
 use crate::window::{self, Window};
@@ -46,9 +47,34 @@ impl Analysis {
                 time_to_recover,
                 answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due)
                     .filter(is_known_longest),
+                longest_wait: self.longest_wait(selection, window::of_fault(fault)),
             }
         };
         self.faults.iter().map(times).collect()
+    }
+
+    /// See [`FaultTimes::longest_wait`]. It can far exceed the time to recover: a service may answer new requests while those
+    /// that the fault caught are still waiting.
+    fn longest_wait(&self, selection: &Selection, span: Window) -> Option<u64> {
+        let class_matches = self.classes.select(selection);
+        let candidates = Window {
+            from: span.from.saturating_sub(self.longest_duration),
+            to: span.to,
+        };
+        let (mut longest, mut is_known) = (None, true);
+        self.rows.scan(&[candidates], |row| {
+            if class_matches[row.class as usize] != ClassMatch::Selected {
+                return;
+            }
+            match row.waited() {
+                Some(wait) if row.due().saturating_add(wait) >= span.from => {
+                    longest = longest.max(Some(wait))
+                }
+                None if row.end == End::Unanswered => is_known = false,
+                _ => {}
+            }
+        });
+        longest.filter(|_| is_known)
     }
 
     /// The times between which gaps are measured, ascending: the arrivals of successful responses around `fault_spans`.

@@ -336,6 +336,7 @@ mod tests {
                 time_to_detect: None,
                 time_to_recover: Some(7_100_000_000),
                 answer_gap: Some(gap * 1_000_000),
+                longest_wait: None,
             }];
             let text = text(&faulty);
             assert!(text.starts_with(&format!("{whole}{expected}")), "{text}");

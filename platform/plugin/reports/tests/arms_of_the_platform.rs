@@ -39,6 +39,7 @@ fn fault_metrics_appear_only_with_faults() {
         time_to_detect: detect,
         time_to_recover: recover,
         answer_gap: Some(5),
+        longest_wait: None,
     };
     let faults = [
         vec![times(Some(3), Some(7)), times(Some(4), Some(6))],
