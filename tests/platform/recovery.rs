@@ -1,4 +1,4 @@
-//! The platform is held to the same rule for recovery as any service.
+//! The platform is held to the same rule for recovery as any service, and recovers without waiting for a timeout.
 
 use crate::program::{Done, Sandbox};
 
@@ -21,4 +21,44 @@ fn a_repaired_platform_has_not_recovered_while_its_backlog_lasts() {
     kill_under("5/s").expect(0);
     let out = kill_under("18/s").expect(1).out;
     assert!(out.contains("time_to_recover"), "{out}");
+}
+
+/// Kills two of the four replicas of the only set, whose tasks time out after four minutes. Returns the fault's longest wait,
+/// in seconds.
+fn lose_the_quorum(target: &str, settings: &str) -> f64 {
+    let text = format!(
+        "version = 1\nname = 'quorum'\nphases = {{ warmup = '0s', measure = '3s', drain = '4m' }}\n\
+         fault = [{{ name = 'quorum', kind = 'kill', role = 'follower', pick = 'majority', at = '1s', for = '1s' }}]\n\
+         expect = [{{ that = 'lost == 0 && wrong == 0', when = 'always' }}]\n\
+         [platform]\nprotocol = 'pbft'\npools = 'shared'\nscaler = 'fixed-1'\ntask_timeout = '1m'\n{settings}\n\
+         work = {{ kind = 'delay', mean = '200ms', dist = 'fixed' }}\n\
+         [[load]]\nname = 'a'\nrate = '10/s'\npattern = 'constant'\nexpr = {{ kind = 'flat', ops = ['+'] }}\n"
+    );
+    let sandbox = Sandbox::new();
+    let done = sandbox
+        .tally(&["run", "--target", target, &sandbox.write("quorum.toml", &text)])
+        .expect_of_run(0);
+    let words: Vec<&str> = done.out.split_whitespace().collect();
+    assert!(words.join(" ").contains(", longest wait "), "{}", done.out);
+
+    let results = std::fs::read(sandbox.path("runs/quorum/latest/results.json")).unwrap();
+    let results: serde_json::Value = serde_json::from_slice(&results).unwrap();
+    results["trials"][0]["summary"]["faults"][0]["longest_wait"]
+        .as_f64()
+        .unwrap()
+        / 1e9
+}
+
+#[test]
+fn after_a_lost_quorum_requests_wait_only_for_the_new_set() {
+    let wait = lose_the_quorum("sim", "start_delay = '1s'");
+    assert!((1.0..2.0).contains(&wait), "{wait}");
+}
+
+/// The first timer that could move the tasks is the `drain_timeout` of 30 s.
+#[test]
+fn after_a_lost_quorum_real_processes_wait_for_no_timeout() {
+    let _turn = crate::program::turn();
+    let wait = lose_the_quorum("local", "");
+    assert!(wait < 30.0, "{wait}");
 }

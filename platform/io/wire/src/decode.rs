@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use tally_model::Epoch;
+use tally_consensus::Abstention;
 use tally_model::function::Version;
+use tally_model::{Epoch, Instant, TaskId};
 use tally_roles::fleet::Led;
-use tally_roles::packet::{ModuleChunk, Packet, TaskDone};
+use tally_roles::packet::{MAX_QUERIED_TASKS, MemberStatus, ModuleChunk, Packet, Query, TaskDone};
 
 use crate::error::Error;
 use crate::proto::packet::Kind;
@@ -35,7 +36,34 @@ pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
             index: chunk.index,
             bytes: chunk.bytes,
         }),
+        Kind::Query(query) => Packet::Query(Query {
+            asked_at: Instant::from_nanos(query.asked_at),
+            tasks: decode_queried_tasks(query.tasks)?,
+        }),
+        Kind::Status(status) => Packet::Status(Box::new(MemberStatus {
+            asked_at: Instant::from_nanos(status.asked_at),
+            announced: Epoch(status.announced),
+            missing_tasks: decode_queried_tasks(status.missing_tasks)?,
+            abstention: status.abstention.map(decode_abstention).transpose()?,
+        })),
         Kind::Set(message) => Packet::Set(set_message::to_message(message)?),
+    })
+}
+
+fn decode_queried_tasks(tasks: Vec<proto::TaskId>) -> Result<Vec<TaskId>, Error> {
+    if tasks.len() > MAX_QUERIED_TASKS {
+        return Err(Error::OutOfRange("tasks"));
+    }
+    tasks
+        .into_iter()
+        .map(|task| types::to_task_id(Some(task)))
+        .collect()
+}
+
+fn decode_abstention(abstention: proto::Abstention) -> Result<Abstention, Error> {
+    Ok(Abstention {
+        is_learner: abstention.is_learner,
+        signature: set_message::to_signature(abstention.signature)?,
     })
 }
 

@@ -21,6 +21,19 @@ pub(crate) fn packet(packet: &Packet) -> proto::Packet {
             index: chunk.index,
             bytes: chunk.bytes.clone(),
         }),
+        Packet::Query(query) => Kind::Query(proto::Query {
+            asked_at: query.asked_at.as_nanos(),
+            tasks: query.tasks.iter().copied().map(types::task_id).collect(),
+        }),
+        Packet::Status(status) => Kind::Status(proto::MemberStatus {
+            asked_at: status.asked_at.as_nanos(),
+            announced: status.announced.0,
+            missing_tasks: status.missing_tasks.iter().copied().map(types::task_id).collect(),
+            abstention: status.abstention.as_ref().map(|abstention| proto::Abstention {
+                is_learner: abstention.is_learner,
+                signature: abstention.signature.to_vec(),
+            }),
+        }),
         Packet::Set(message) => Kind::Set(set_message::message(message)),
     };
     proto::Packet { kind: Some(kind) }

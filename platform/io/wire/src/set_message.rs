@@ -181,7 +181,7 @@ fn to_outcomes(outcomes: Vec<String>) -> Result<Vec<Outcome>, Error> {
     decode_list(outcomes, MAX_BATCH, "outcomes", to_outcome)
 }
 
-fn to_signature(signature: Vec<u8>) -> Result<Signature, Error> {
+pub(crate) fn to_signature(signature: Vec<u8>) -> Result<Signature, Error> {
     check_len(signature, MAX_SIGNATURE, "signature").map(Signature::from)
 }
 

@@ -16,7 +16,7 @@ use tally_model::{
     RequestId, SetId, SetRecord, SetState, TaskId, TaskMessage,
 };
 use tally_roles::fleet::Led;
-use tally_roles::packet::{Packet, TaskDone};
+use tally_roles::packet::{MAX_QUERIED_TASKS, MemberStatus, Packet, Query, TaskDone};
 use tally_wire::{Error, MAX_PACKET, decode, encode};
 
 fn operation() -> impl Strategy<Value = Operation> {
@@ -203,6 +203,29 @@ fn fault() -> impl Strategy<Value = FaultEvent> {
         })
 }
 
+fn query() -> impl Strategy<Value = Query> {
+    (any::<u64>(), vec(task_id(), 0..4)).prop_map(|(nanos, tasks)| Query {
+        asked_at: Instant::from_nanos(nanos),
+        tasks,
+    })
+}
+
+fn member_status() -> impl Strategy<Value = MemberStatus> {
+    let abstention =
+        (any::<bool>(), bytes(64)).prop_map(|(is_learner, signature)| tally_consensus::Abstention {
+            is_learner,
+            signature: signature.into(),
+        });
+    (query(), any::<u32>(), prop::option::of(abstention)).prop_map(|(query, epoch, abstention)| {
+        MemberStatus {
+            asked_at: query.asked_at,
+            announced: Epoch(epoch),
+            missing_tasks: query.tasks,
+            abstention,
+        }
+    })
+}
+
 fn packet() -> impl Strategy<Value = Packet> {
     prop_oneof![
         record().prop_map(Packet::Configure),
@@ -214,6 +237,8 @@ fn packet() -> impl Strategy<Value = Packet> {
             })
         }),
         task_id().prop_map(Packet::Busy),
+        query().prop_map(Packet::Query),
+        member_status().prop_map(|status| Packet::Status(Box::new(status))),
         (
             job(),
             outcome(),
@@ -380,4 +405,20 @@ fn the_largest_batch_fits_a_packet() {
         body: Body::PrePrepare(order),
     });
     assert_eq!(decode(&encode(&packet)), Ok(packet));
+}
+
+#[test]
+fn a_query_about_too_many_tasks_is_refused() {
+    let decodes = |count| {
+        let task = TaskId {
+            request: RequestId(1),
+            index: 0,
+        };
+        decode(&encode(&Packet::Query(Query {
+            asked_at: Instant::ZERO,
+            tasks: vec![task; count],
+        })))
+        .is_ok()
+    };
+    assert!(decodes(MAX_QUERIED_TASKS) && !decodes(MAX_QUERIED_TASKS + 1));
 }

@@ -231,6 +231,10 @@ impl Replica for Corruptible {
         self.corrupted = corrupted;
     }
 
+    fn abstention(&mut self, asked_at: Instant) -> Option<crate::Abstention> {
+        self.inner.abstention(asked_at)
+    }
+
     fn entered(&self) -> Option<(Epoch, u32)> {
         self.inner.entered()
     }

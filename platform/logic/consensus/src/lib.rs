@@ -7,6 +7,7 @@
 //! docs/report-map.md maps the report's mechanisms to the code. docs/platform/consensus.md counts the signatures and
 //! messages of each protocol.
 
+mod abstention;
 mod authenticator;
 mod certificate;
 mod client;
@@ -36,6 +37,7 @@ pub mod mutant;
 /// Bytes as lower-case hexadecimal digits.
 pub mod hexadecimal;
 
+pub use abstention::Abstention;
 pub use authenticator::{KeyError, Keys, PublicKey, Signature, verify};
 pub use certificate::{
     Certificate, CertificateError, DecodeError, MAX_OUTCOME, MAX_SIGNATURE, NO_COLLECTOR, Verified, Vote,

@@ -76,6 +76,14 @@ mutants! {
     WrongPool = "wrong-pool",
     /// A worker answers a task with the result of the one in its first slot.
     WrongSlot = "wrong-slot",
+    /// A set that has lost its quorum keeps its tasks, as if it could finish them.
+    DrainLostSet = "drain-lost-set",
+    /// A member that missed the announcement of an epoch gets it again only when a task times out.
+    AnnounceOnce = "announce-once",
+    /// A task or a result that was lost on the way is noticed only when the task times out.
+    AssignOnce = "assign-once",
+    /// A set whose members are up counts as working, even if too few of them can vote.
+    IgnoreAbstentions = "ignore-abstentions",
 }
 
 #[cfg(feature = "mutants")]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Deadline, Epoch, Instant, NodeId, PlatformConfig, SetRecord};
 
+use crate::abstention::Abstention;
 use crate::authenticator::Keys;
 use crate::membership::MembershipError;
 use crate::message::Message;
@@ -117,6 +118,12 @@ pub trait Replica: std::fmt::Debug + Send {
     }
     /// Its epoch and view; none during a view change, and in protocols without views.
     fn entered(&self) -> Option<(Epoch, u32)> {
+        None
+    }
+    /// Its answer to the control plane's query of `asked_at`, if it cannot vote in the newest epoch that it knows. Without
+    /// shared state, every member can.
+    fn abstention(&mut self, asked_at: Instant) -> Option<Abstention> {
+        let _ = asked_at;
         None
     }
     /// When [`Replica::wake`] is next due.

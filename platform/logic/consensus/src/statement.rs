@@ -59,6 +59,8 @@ pub(crate) enum Kind {
     NewView,
     /// `pbft`: a member's progress.
     Status,
+    /// `pbft`: a member cannot vote.
+    Abstention,
 }
 
 impl Kind {
@@ -78,6 +80,7 @@ impl Kind {
             Self::ViewChange => 12,
             Self::NewView => 13,
             Self::Status => 14,
+            Self::Abstention => 15,
         }
     }
 }

@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use tally_model::{Epoch, Job, Outcome, PlatformConfig, SetId, SetRecord, Suite};
+use tally_model::{Epoch, Instant, Job, Outcome, PlatformConfig, SetId, SetRecord, Suite};
 
+use crate::abstention::{self, Abstention};
 use crate::certificate::{Ballot, Certificate, CertificateError, Verified, Vote};
 use crate::digest::{Domain, digest, job_digest};
 use crate::membership::{Membership, MembershipError};
@@ -83,6 +84,23 @@ impl Verifier {
             known.pop_front();
         }
         Ok(())
+    }
+
+    /// Whether the replica `member` signed `abstention` for the newest epoch of `set`, in answer to the query of `asked_at`.
+    pub fn verify_abstention(
+        &self,
+        set: SetId,
+        member: u8,
+        asked_at: Instant,
+        abstention: &Abstention,
+    ) -> bool {
+        let Some(membership) = self.memberships.get(&set).and_then(VecDeque::back) else {
+            return false;
+        };
+        let statement = abstention::statement(membership, member, asked_at, abstention.is_learner);
+        membership
+            .replica(member)
+            .is_some_and(|peer| peer.key.verify(&statement, &abstention.signature))
     }
 
     /// Forgets a set that is gone.

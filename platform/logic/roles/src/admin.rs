@@ -26,7 +26,7 @@ use tally_model::{
 
 use crate::fleet::{SETS_PREFIX, Unready};
 use crate::load::{LOAD_KEY, LOAD_PREFIX};
-pub(crate) use probed::RERAISE_INTERVAL;
+pub use probed::RERAISE_INTERVAL;
 
 use crate::port::{PortCommand, PortEvent, Token};
 use activity::Activity;

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_consensus::Message;
+use tally_consensus::{Abstention, Message};
 use tally_model::function::Version;
 use tally_model::http::HttpResponse;
-use tally_model::{Failure, FaultEvent, Job, Outcome, SetRecord, TaskId, TaskMessage};
+use tally_model::{Epoch, Failure, FaultEvent, Instant, Job, Outcome, SetRecord, TaskId, TaskMessage};
 
 use crate::fleet::Led;
 
@@ -30,6 +30,35 @@ pub enum Packet {
     Set(Message),
     /// A member asks control for a part of a module, or control answers. No state machine sees it.
     Module(ModuleChunk),
+    /// Control to a member: what do you have?
+    Query(Query),
+    /// A member to control: the answer to a [`Packet::Query`].
+    Status(Box<MemberStatus>),
+}
+
+/// The most tasks that one [`Query`] asks about.
+pub const MAX_QUERIED_TASKS: usize = 1024;
+
+/// Asks a member for its [`MemberStatus`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Query {
+    /// When it was sent, by the scheduler's clock. Identifies the query.
+    pub asked_at: Instant,
+    /// Tasks for which the scheduler awaits this member's result.
+    pub tasks: Vec<TaskId>,
+}
+
+/// What a member has, and what it lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberStatus {
+    /// See [`Query::asked_at`].
+    pub asked_at: Instant,
+    /// The newest epoch in which its complete set was announced to it; 0 if there was none.
+    pub announced: Epoch,
+    /// The tasks of the query that it is not working on: they never arrived, or it has sent their results.
+    pub missing_tasks: Vec<TaskId>,
+    /// None unless it is a replica that cannot vote in that epoch.
+    pub abstention: Option<Abstention>,
 }
 
 /// A finished task.

@@ -29,6 +29,7 @@ mod flight;
 mod intake;
 mod interface;
 mod out_of_time;
+mod queries;
 mod receipts;
 pub mod recovery;
 mod requests;
@@ -104,6 +105,7 @@ pub struct Scheduler {
     recovery: Recovery,
     suspects: suspects::Suspects,
     silence: silence::Silence,
+    queries: queries::Queries,
     votes: std::collections::BTreeMap<SetId, votes::SetVotes>,
     /// The sends that their queue has not confirmed yet, by token.
     unconfirmed_sends: std::collections::BTreeMap<u64, PendingSend>,
@@ -137,6 +139,7 @@ impl Scheduler {
             recovery: Recovery::default(),
             suspects: suspects::Suspects::default(),
             silence: silence::Silence::default(),
+            queries: queries::Queries::default(),
             votes: std::collections::BTreeMap::new(),
             unconfirmed_sends: std::collections::BTreeMap::new(),
             is_receiving: [false; QueueName::ALL.len()],
@@ -227,7 +230,12 @@ impl Machine for Scheduler {
                 Packet::Suspect(fault) => self.raise_fault(&fault, now, out),
                 Packet::Busy(task) => self.on_worker_busy(now, from, task, out),
                 Packet::Led(led) => self.on_leader_reported(from, led, out),
-                Packet::Configure(_) | Packet::Module(_) | Packet::Assign(_) | Packet::Set(_) => {}
+                Packet::Status(status) => self.on_member_status(now, from, &status, out),
+                Packet::Configure(_)
+                | Packet::Query(_)
+                | Packet::Module(_)
+                | Packet::Assign(_)
+                | Packet::Set(_) => {}
             },
             Event::ModuleGone(version) => self.on_module_gone(now, version, out),
             Event::PeerUp(node) => self.on_peer_up(now, node, out),
@@ -261,6 +269,7 @@ impl Machine for Scheduler {
             self.store_load_report(now, out);
         }
         self.expire_assignments(now, out);
+        self.send_due_queries(now, out);
         self.publish_depths(out);
     }
 
@@ -276,6 +285,7 @@ impl Machine for Scheduler {
             }),
         );
         earliest = Deadline::earlier(earliest, self.tasks.deadline());
+        earliest = Deadline::earlier(earliest, self.queries.deadline());
         earliest = Deadline::earlier(earliest, self.recovery.deadline());
         if self.uses_report_dispatch() {
             earliest = Deadline::earlier(earliest, due_at(self.next_poll, "the report's poll"));

@@ -23,7 +23,7 @@ use tally_model::{
 };
 
 use crate::fleet::Led;
-use crate::packet::{CallOutput, Packet, TaskDone};
+use crate::packet::{CallOutput, MemberStatus, Packet, Query, TaskDone};
 
 mod calls;
 mod service;
@@ -61,8 +61,10 @@ pub struct WorkerRole {
     recent_results: BTreeMap<TaskId, Box<TaskDone>>,
     /// The keys of `recent_results`, oldest first.
     result_order: VecDeque<TaskId>,
-    /// The newest epoch that it knows.
+    /// The newest epoch that its consensus client knows.
     epoch: Epoch,
+    /// See [`MemberStatus::announced`].
+    announced: Epoch,
     reported_own_fault: bool,
     /// Whether it answers wrongly, for an experiment.
     corrupt: bool,
@@ -194,6 +196,7 @@ impl WorkerRole {
             recent_results: BTreeMap::new(),
             result_order: VecDeque::new(),
             epoch: Epoch::default(),
+            announced: Epoch::default(),
             reported_own_fault: false,
             corrupt: false,
         })
@@ -411,7 +414,20 @@ impl WorkerRole {
         out.extend(self.result_packet(done));
     }
 
+    fn status(&self, Query { asked_at, mut tasks }: Query) -> Packet {
+        tasks.retain(|task| !self.tasks_in_flight.contains(task));
+        Packet::Status(Box::new(MemberStatus {
+            asked_at,
+            announced: self.announced,
+            missing_tasks: tasks,
+            abstention: None,
+        }))
+    }
+
     fn configure(&mut self, now: Instant, record: &SetRecord, out: &mut Vec<WorkerCommand>) {
+        if record.founded.is_some() {
+            self.announced = self.announced.max(record.epoch);
+        }
         if let Some(voter) = &mut self.voter
             && let Err(error) = voter.configure(record)
         {
@@ -576,6 +592,7 @@ impl Machine for WorkerRole {
             WorkerEvent::Packet { from, packet } => match (from, packet) {
                 (NodeId::Control, Packet::Configure(record)) => self.configure(now, &record, out),
                 (NodeId::Control, Packet::Assign(task)) => self.on_assign(now, task, out),
+                (NodeId::Control, Packet::Query(query)) => out.push(to_control(self.status(query))),
                 (from, Packet::Set(message)) => {
                     let mut events = Vec::new();
                     if let Some(client) = &mut self.client {

@@ -7,6 +7,7 @@
 mod case;
 mod draw;
 mod fault;
+mod progress;
 mod run;
 mod scenario;
 mod shrink;

@@ -126,6 +126,8 @@ const fn packet_kind(packet: &tally_roles::packet::Packet) -> u64 {
         Packet::Set(_) => 6,
         Packet::Led(_) => 7,
         Packet::Module(_) => 8,
+        Packet::Query(_) => 9,
+        Packet::Status(_) => 10,
     }
 }
 

@@ -132,4 +132,8 @@ mutant_tests! {
     repeated_vote = RepeatedVote,
     wrong_pool = WrongPool,
     wrong_slot = WrongSlot,
+    drain_lost_set = DrainLostSet,
+    announce_once = AnnounceOnce,
+    assign_once = AssignOnce,
+    ignore_abstentions = IgnoreAbstentions,
 }

@@ -24,6 +24,7 @@ use super::status_timer::StatusTimer;
 use super::timer::Timer;
 use super::view::View;
 use super::view_change::ViewChanges;
+use crate::abstention::{self, Abstention};
 use crate::collect::EarlyMessages;
 use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
@@ -355,6 +356,19 @@ impl crate::Replica for Replica {
             self.broken_connections
                 .on_disconnect(now, index, self.settings.disconnect_grace);
         }
+    }
+
+    fn abstention(&mut self, asked_at: Instant) -> Option<Abstention> {
+        let (newest, is_learner) = match self.epochs.newest_announced() {
+            Some(announced) => (announced, false),
+            None if self.is_voter() => return None,
+            None => (self.epochs.current_membership()?, true),
+        };
+        let statement = abstention::statement(&newest, self.own_index, asked_at, is_learner);
+        Some(Abstention {
+            is_learner,
+            signature: self.signer.sign(&statement),
+        })
     }
 
     fn entered(&self) -> Option<(Epoch, u32)> {

@@ -11,7 +11,7 @@ use tally_model::{Instant, Member, NodeId};
 use super::ProbeConfig;
 
 /// A fault is reported again if the member was not replaced after this time.
-pub(crate) const RERAISE_INTERVAL: Duration = Duration::from_secs(10);
+pub const RERAISE_INTERVAL: Duration = Duration::from_secs(10);
 /// The shortest time between two probes, however many streams break.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(10);
 /// A probe is overdue after its timeout divided by this.

@@ -14,7 +14,7 @@ use tally_model::{
 
 use super::computed::Computed;
 use super::{ReplicaCommand, ReplicaEvent};
-use crate::packet::Packet;
+use crate::packet::{MemberStatus, Packet};
 use crate::worker::replica_service;
 
 /// Batches held back at once: more than a worker has slots, so that repetitions do not crowd out new ones.
@@ -28,6 +28,8 @@ pub(super) struct AgreeingReplica {
     /// The messages that wait for the service times of their jobs, in the order in which they are due.
     held: VecDeque<HeldMessage>,
     computed: Computed,
+    /// See [`MemberStatus::announced`].
+    announced: Epoch,
     /// The epoch, and the number of the view in it.
     last_observed_view: Option<(Epoch, u32)>,
     /// Buffer for the protocol's messages, kept to reuse its memory.
@@ -49,6 +51,7 @@ impl AgreeingReplica {
             node: identity.node,
             protocol: tally_consensus::replica(identity)?,
             held: VecDeque::new(),
+            announced: Epoch::default(),
             last_observed_view: None,
             outgoing: Vec::new(),
         })
@@ -170,6 +173,9 @@ impl Machine for AgreeingReplica {
 
         match packet {
             Packet::Configure(record) if from == NodeId::Control => {
+                if record.founded.is_some() {
+                    self.announced = self.announced.max(record.epoch);
+                }
                 if let Err(error) = self.protocol.configure(now, &record, &mut self.outgoing) {
                     out.push(ReplicaCommand::Observe(
                         Observation::new(now, Step::CertificateRefused)
@@ -179,6 +185,15 @@ impl Machine for AgreeingReplica {
                 }
                 self.flush_outgoing(out);
             }
+            Packet::Query(query) if from == NodeId::Control => out.push(ReplicaCommand::Send {
+                to: from,
+                packet: Packet::Status(Box::new(MemberStatus {
+                    asked_at: query.asked_at,
+                    announced: self.announced,
+                    missing_tasks: Vec::new(),
+                    abstention: self.protocol.abstention(query.asked_at),
+                })),
+            }),
             // Only the worker of this replica's own set may announce a task.
             Packet::Assign(task) if self.node.set().map(NodeId::Worker) == Some(from) => {
                 self.begin_task(now, &task, out);
@@ -190,6 +205,8 @@ impl Machine for AgreeingReplica {
             | Packet::Done(_)
             | Packet::Led(_)
             | Packet::Module(_)
+            | Packet::Query(_)
+            | Packet::Status(_)
             | Packet::Suspect(_) => {}
         }
         self.observe_view(now, out);

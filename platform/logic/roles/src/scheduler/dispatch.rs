@@ -56,6 +56,7 @@ impl Scheduler {
             let extension = self.timeout_extension(&waiting.message);
             let timeout = self.config.timing_of(layer).task_timeout;
             self.tasks.assign(waiting, placement, now, timeout, extension);
+            self.schedule_queries(now);
         }
 
         // No event marks the end of a quarantine, so a timer has to try again.
@@ -222,6 +223,9 @@ impl Scheduler {
             }
             self.on_capacity_freed(now, set, out);
         }
+        if let Some(set) = node.set() {
+            self.move_stranded_tasks(now, set.layer, out);
+        }
     }
 
     pub(super) fn on_peer_up(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {
@@ -234,6 +238,7 @@ impl Scheduler {
         self.sets.set_reachable(node, true);
         if let Some(set) = self.set_served_by(node) {
             self.resend_tasks(node, out);
+            self.move_stranded_tasks(now, set.layer, out);
             self.dispatch(now, set.layer, out);
         }
     }
@@ -256,8 +261,7 @@ impl Scheduler {
         }
     }
 
-    /// Sends the set's record to its members again. The transport may lose messages, and a member without the record cannot take
-    /// part.
+    /// Sends the set's record to its members again, in case a liar confirmed it in the name of one that lacks it.
     fn resend_record(&self, set: SetId, out: &mut Vec<Command>) {
         let Some(record) = self.sets.record(set) else {
             return;

@@ -123,6 +123,32 @@ impl TaskTracker {
             .map(|assignment| &assignment.waiting.message)
     }
 
+    /// The tasks that have been in flight for `age` or longer: of each set, the `limit` that expire first.
+    pub(super) fn in_flight_for(
+        &self,
+        now: Instant,
+        age: Duration,
+        limit: usize,
+    ) -> BTreeMap<SetId, Vec<TaskId>> {
+        let mut by_set = BTreeMap::<SetId, Vec<TaskId>>::new();
+        for (_, task) in &self.by_expiry {
+            let Some(assignment) = self.in_flight.get(task) else {
+                continue;
+            };
+            let tasks = by_set.entry(assignment.set).or_default();
+            if now.since(assignment.dispatched) >= age && tasks.len() < limit {
+                tasks.push(*task);
+            }
+        }
+        by_set
+    }
+
+    /// A task that is in flight at `set`, and was sent there before `time`.
+    pub(super) fn assigned_before(&self, task: TaskId, set: SetId, time: Instant) -> Option<&TaskMessage> {
+        let assignment = self.in_flight.get(&task)?;
+        (assignment.set == set && assignment.dispatched < time).then_some(&assignment.waiting.message)
+    }
+
     /// The first waiting task of each lane of a layer, in the order of their turns.
     pub(super) fn next_in_turn(&self, layer: Layer) -> impl Iterator<Item = (&Lane, TaskId)> {
         self.turns[layer].heads()

@@ -76,6 +76,11 @@ impl Scheduler {
             ));
         }
 
+        self.sets.mark_faulty(event.node, event.incarnation);
+        if let Some(set) = event.node.set() {
+            self.move_stranded_tasks(now, set.layer, out);
+        }
+
         let repair = Repair {
             incarnation: event.incarnation,
             kind: event.kind,

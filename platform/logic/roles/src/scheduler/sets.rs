@@ -29,6 +29,8 @@ struct Set {
     connected: BTreeSet<NodeId>,
     /// The replicas whose connections are broken.
     lost_replicas: BTreeSet<NodeId>,
+    /// The members whose replacement was requested and is not up yet.
+    reported_faulty: BTreeSet<NodeId>,
     avoided_until: Instant,
     has_answered: bool,
     is_reported_drained: bool,
@@ -74,6 +76,45 @@ impl Sets {
 
     pub(super) fn record(&self, set: SetId) -> Option<&SetRecord> {
         self.by_id.get(&set).map(|set| &set.record)
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = &SetRecord> {
+        self.by_id.values().map(|set| &set.record)
+    }
+
+    pub(super) const fn verifier(&self) -> &Verifier {
+        &self.verifier
+    }
+
+    /// Notes that the replacement of a member is being requested.
+    pub(super) fn mark_faulty(&mut self, node: NodeId, incarnation: u32) {
+        if let Some(set) = node.set().and_then(|id| self.by_id.get_mut(&id))
+            && set
+                .record
+                .members()
+                .any(|member| member.node == node && member.incarnation == incarnation)
+        {
+            set.reported_faulty.insert(node);
+        }
+    }
+
+    /// The sets of a layer whose tasks are better off elsewhere.
+    fn stranded(&self, now: Instant, layer: Layer) -> Vec<SetId> {
+        let has_alternative = self.available(now, layer).next().is_some();
+        let is_stranded = |set: &Set| match set.record.state {
+            // It may recover, so it keeps its tasks while no other set can take them.
+            SetState::Fenced => has_alternative && !mutant::is(Mutant::NoReroute),
+            // The fleet never repairs a draining set, and drains every set that has lost its quorum.
+            SetState::Draining => {
+                let is_intact = set.lost_replicas.is_empty() && set.reported_faulty.is_empty();
+                !is_intact && !mutant::is(Mutant::DrainLostSet)
+            }
+            SetState::Starting | SetState::Ready => false,
+        };
+        let sets = self.by_id.range(SetId::all_of(layer));
+        sets.filter(|(_, set)| is_stranded(set))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// The sets that take tasks. One that let a task expire takes none while another responds.
@@ -225,6 +266,7 @@ impl Sets {
             },
             connected: BTreeSet::new(),
             lost_replicas: BTreeSet::new(),
+            reported_faulty: BTreeSet::new(),
             avoided_until: Instant::ZERO,
             has_answered: false,
             is_reported_drained: false,
@@ -238,6 +280,7 @@ impl Sets {
         }
         for node in update.new_routes.iter().map(|(node, _)| node).chain(&update.gone) {
             set.connected.remove(node);
+            set.reported_faulty.remove(node);
         }
 
         set.record = record;
@@ -332,16 +375,26 @@ impl Scheduler {
             }
         }
 
-        // A fenced set may never answer, so its tasks do not wait for their timeout if another set can take them.
-        let can_reroute = record.state == SetState::Fenced
-            && self.sets.available(now, id.layer).next().is_some()
-            && !mutant::is(Mutant::NoReroute);
-        if update.worker_changed || can_reroute {
+        if update.epoch_changed {
+            self.queries.reset(id);
+        }
+        self.schedule_queries(now);
+
+        if update.worker_changed {
             self.tasks.requeue_all(id);
         }
-
+        self.move_stranded_tasks(now, id.layer, out);
         self.report_if_drained(id, out);
         self.dispatch(now, id.layer, out);
+    }
+
+    /// Takes the tasks back from the sets that may never answer, without waiting for their timeout.
+    pub(super) fn move_stranded_tasks(&mut self, now: Instant, layer: Layer, out: &mut Vec<Command>) {
+        for set in self.sets.stranded(now, layer) {
+            if self.tasks.requeue_all(set) > 0 {
+                self.on_capacity_freed(now, set, out);
+            }
+        }
     }
 
     /// A worker reported the leader of its replicas; the fleet writes it into the record.
@@ -367,6 +420,7 @@ impl Scheduler {
             out.push(Command::Route { node, address: None });
         }
         self.silence.reset(id);
+        self.queries.reset(id);
         self.votes.remove(&id);
         self.tasks.requeue_all(id);
         self.on_capacity_freed(now, id, out);

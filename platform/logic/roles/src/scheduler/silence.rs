@@ -1,8 +1,7 @@
 //! Sets that accept tasks and answer none.
 //!
-//! A set can lose more members than its protocol tolerates without more than f missing at any time: a replaced member is
-//! up, but cannot vote until it has copied the state, and too few others may be left to copy it from. Such a set passes
-//! every health probe and answers nothing. Tasks are pure, so another set can compute them.
+//! This is the last resort, for members that pass every health probe and report nothing wrong (see `queries.rs`), because they
+//! lie or are stuck. Tasks are pure, so another set can compute them.
 
 use std::collections::BTreeMap;
 
@@ -39,13 +38,8 @@ impl Scheduler {
         self.rebuild_if_silent(now, set, MAX_SILENT_TIMEOUTS, out);
     }
 
-    /// Replaces a set that answered nothing for `timeouts` task timeouts: it reports one replica more than the protocol
-    /// tolerates, so that the fleet drains the set and makes another.
+    /// Replaces a set that answered nothing for `timeouts` task timeouts.
     fn rebuild_if_silent(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
-        if mutant::is(Mutant::NoJoin) {
-            return; // Rebuilding the set would hide this planted bug from the checks.
-        }
-
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
         let allowed_silence = self.config.timing_of(set.layer).task_timeout * timeouts
@@ -54,6 +48,14 @@ impl Scheduler {
             return;
         }
         self.silence.reset(set);
+        self.rebuild(now, set, "its set answers nothing", out);
+    }
+
+    /// Reports one replica more than the protocol tolerates, so that the fleet drains the set and makes another.
+    pub(super) fn rebuild(&mut self, now: Instant, set: SetId, reason: &str, out: &mut Vec<Command>) {
+        if mutant::is(Mutant::NoJoin) {
+            return; // Rebuilding the set would hide this planted bug from the checks.
+        }
 
         let Some(record) = self.sets.record(set) else {
             return;
@@ -75,7 +77,7 @@ impl Scheduler {
                 },
                 node: member.node,
                 incarnation: member.incarnation,
-                source: "scheduler: its set answers nothing".into(),
+                source: format!("scheduler: {reason}"),
                 noticed: now,
             })
             .collect();

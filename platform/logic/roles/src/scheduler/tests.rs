@@ -8,6 +8,7 @@ mod large;
 mod limits;
 mod polling;
 mod pools;
+mod queries;
 mod routing;
 mod whole;
 

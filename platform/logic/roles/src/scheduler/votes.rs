@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tally_consensus::{Certificate, CertificateError, Poll};
 use tally_model::{
-    Accusation, FaultEvent, FaultType, Instant, Job, MissedMessage, NodeId, Observation, SetId, Step, TaskId,
-    TaskMessage,
+    Accusation, Epoch, FaultEvent, FaultType, Instant, Job, MissedMessage, NodeId, Observation, SetId, Step,
+    TaskId, TaskMessage,
 };
 
 use super::{Command, Scheduler};
@@ -42,6 +42,8 @@ struct Round {
     job: Job,
     /// The signed results so far.
     poll: Poll,
+    /// The newest epoch in which each replica has signed one.
+    voted: BTreeMap<NodeId, Epoch>,
     /// The replicas that had no room for the task.
     busy: BTreeSet<NodeId>,
     /// The replicas that stopped the call at its time limit.
@@ -78,6 +80,7 @@ impl SetVotes {
         self.rounds.push_back(Round {
             job: job.clone(),
             poll,
+            voted: BTreeMap::new(),
             busy: BTreeSet::new(),
             out_of_time: BTreeSet::new(),
         });
@@ -96,6 +99,25 @@ impl Scheduler {
             to: NodeId::Replica(set, index),
             packet: Packet::Assign(task.clone()),
         }));
+    }
+
+    /// Whether `node` owes a result for a task that is in flight at its set, which is in `epoch`.
+    pub(super) fn awaits_result(&self, node: NodeId, epoch: Epoch, task: TaskId) -> bool {
+        let Some(set) = self.set_served_by(node) else {
+            return false;
+        };
+        let rounds = self.votes.get(&set).into_iter().flat_map(|votes| &votes.rounds);
+        let round = rounds.rev().find(|round| round.job.task == task);
+        round.is_none_or(|round| round.voted.get(&node) != Some(&epoch) && !round.out_of_time.contains(&node))
+    }
+
+    /// Begins the round of a job again if newer ones have displaced it, because its votes would be ignored.
+    pub(super) fn restore_round(&mut self, set: SetId, job: &Job) {
+        if let Some(votes) = self.votes.get_mut(&set)
+            && votes.round_mut(job.task).is_none()
+        {
+            votes.begin_round(job, self.config.limits.in_flight + PAST_ROUNDS);
+        }
     }
 
     /// Repeats the open tasks to a replica that has just connected or entered an epoch: votes of two epochs make no quorum.
@@ -148,6 +170,8 @@ impl Scheduler {
             return;
         }
         let signer = NodeId::Replica(set, result.member());
+        let voted_in = round.voted.entry(signer).or_default();
+        *voted_in = result.epoch().max(*voted_in);
         let certificate = round.poll.add(result, usize::from(self.config.max_faulty()) + 1);
 
         // In an earlier epoch, the same index may have been another process.

@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tally_model::PlatformConfig;
 
-use super::fault::Fault;
+use super::fault::{Fault, FaultKind};
 
 /// Length of the safety phase: the part of a run in which requests are sent and faults are injected.
 pub(super) const SAFETY_PHASE: Duration = Duration::from_secs(6);
@@ -30,6 +30,13 @@ impl SwarmCase {
     /// Whether store and queue share one database, as they do for three of four seeds.
     pub const fn joint(&self) -> bool {
         !self.seed.is_multiple_of(4)
+    }
+
+    /// Whether a member is made to lie.
+    pub fn has_liar(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|fault| matches!(fault.kind, FaultKind::Lie(..)))
     }
 }
 

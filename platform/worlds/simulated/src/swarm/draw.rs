@@ -26,6 +26,8 @@ const DISPATCH_SALT: u64 = 0xd159_a7c4;
 const POOLS_SALT: u64 = 0x9001_5107;
 /// Salt of the random stream that chooses synthetic functions.
 const FUNCTIONS_SALT: u64 = 0xf0c7_1035;
+/// Salt of the random stream for the cases without a liar.
+const PROGRESS_SALT: u64 = 0x9206_2e55;
 
 impl SwarmCase {
     /// Draws everything from `seed`, for one of `protocols`.
@@ -47,6 +49,9 @@ impl SwarmCase {
             faults: Vec::new(),
         };
         case.draw_faults(rng);
+        if !case.has_liar() {
+            case.draw_stalls(&mut ChaCha8Rng::seed_from_u64(seed ^ PROGRESS_SALT));
+        }
         case.faults.sort_by_key(|fault| fault.at);
         case
     }
@@ -107,6 +112,17 @@ impl SwarmCase {
         // Pods obey the order to answer wrongly only in a corruptible platform.
         let gives_wrong_results = |fault: &Fault| matches!(fault.kind, FaultKind::Lie(_, Lie::Wrong));
         self.config.corruptible = self.faults.iter().any(gives_wrong_results);
+    }
+
+    /// Makes some cases lose a quorum, and gives half of all cases timeouts that never end, so that these hide no stall.
+    fn draw_stalls(&mut self, rng: &mut ChaCha8Rng) {
+        if chance(rng, 50) {
+            self.config.timing.task_timeout = Duration::from_hours(1);
+            self.config.timing.drain_timeout = Duration::from_hours(1);
+        }
+        if self.config.replicas_per_set() > 0 && chance(rng, 50) {
+            scenario::lose_quorum(self, rng);
+        }
     }
 
     /// Draws options from a separate random stream, so that they do not change the other draws of a seed.

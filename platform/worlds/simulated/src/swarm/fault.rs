@@ -22,6 +22,9 @@ pub enum FaultKind {
     Kill(u64),
     /// A leader is killed.
     KillLeader(u64),
+    /// A replica is killed. Unlike the other selectors, the first picks the set and the second the replica's index, so
+    /// that several faults can hit one set.
+    KillReplica(u64, u8),
     /// A pod is paused until the fault ends.
     Pause(u64),
     /// The control plane is killed, and restarts automatically.
@@ -62,6 +65,26 @@ pub struct Fault {
     pub duration: Duration,
     /// Which fault.
     pub kind: FaultKind,
+}
+
+impl Fault {
+    /// When it stops acting on the platform, since the start of the load.
+    pub(super) fn end(&self) -> Duration {
+        match self.kind {
+            FaultKind::Kill(_)
+            | FaultKind::KillLeader(_)
+            | FaultKind::KillReplica(..)
+            | FaultKind::KillControl
+            | FaultKind::Clock(..) => self.at,
+            FaultKind::Pause(_)
+            | FaultKind::PauseControl
+            | FaultKind::Cut(..)
+            | FaultKind::Clog(_)
+            | FaultKind::Links(_)
+            | FaultKind::Ports(_) => self.at + self.duration,
+            FaultKind::Lie(..) => Duration::MAX,
+        }
+    }
 }
 
 /// How to undo a fault.
@@ -121,6 +144,17 @@ impl World {
                     sets.any(|record| record.role_of(node) == Some(MemberRole::Leader))
                 };
                 if let Some((name, _)) = select_victim(self, selector, leads) {
+                    let _gone = self.kill(&name);
+                }
+                Undo::Nothing
+            }
+            FaultKind::KillReplica(selector, index) => {
+                let position = selector % self.sets().count().max(1) as u64;
+                let victim = self
+                    .sets()
+                    .nth(position as usize)
+                    .map(|set| NodeId::Replica(set.id, index));
+                if let Some((name, _)) = select_victim(self, 0, |node| Some(node) == victim) {
                     let _gone = self.kill(&name);
                 }
                 Undo::Nothing

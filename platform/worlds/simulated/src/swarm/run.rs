@@ -1,7 +1,7 @@
 //! Runs one seed and checks the result.
 //!
 //! In the *safety phase*, requests are sent while faults are injected. In the *liveness phase* the faults have ended,
-//! and every accepted request must be answered.
+//! and every accepted request must be answered, within the bound of `progress.rs`.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use tally_model::Instant;
 
 use super::case::SwarmCase;
 use super::fault::Undo;
+use super::progress;
 use crate::checker::Violation;
 use crate::coverage::Coverage;
 use crate::invariant::Oracle;
@@ -86,6 +87,10 @@ pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
         .violation()
         .cloned()
         .or_else(|| stray.map(stray_violation))
+        .or_else(|| {
+            let work_keys: Vec<u64> = timeline(case).schedule.map(|request| request.work_key).collect();
+            progress::check(case, start, world.finished(), &work_keys)
+        })
         .or_else(|| {
             world
                 .internal_error()

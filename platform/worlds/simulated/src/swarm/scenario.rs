@@ -5,6 +5,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tally_model::{Protocol, Work, WorkDistribution, WorkKind};
+use tally_substrate::LinkConditions;
 
 use super::case::{SAFETY_PHASE, SwarmCase, chance};
 use super::fault::{Clock, Fault, FaultKind};
@@ -169,5 +170,30 @@ fn add_false_alarm(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
             draw_millis(rng, 150, 600),
             FaultKind::Pause(rng.random()),
         );
+    }
+}
+
+/// One set loses f+1 replicas: at once, or one by one while messages are lost, so that the first replacement is up but
+/// has no state yet.
+pub(super) fn lose_quorum(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+    let (start, set) = (random_time(rng), rng.random());
+    let mut step = Duration::ZERO;
+    if chance(rng, 50) {
+        step = draw_millis(rng, 50, 400);
+        let conditions = LinkConditions {
+            drop: rng.random_range(300_000..900_000),
+            ..LinkConditions::with_delay(Costs::default().hop)
+        };
+        add_fault(
+            case,
+            start,
+            draw_millis(rng, 300, 1_200),
+            FaultKind::Links(conditions),
+        );
+    }
+    let first = rng.random_range(0..case.config.replicas);
+    for number in 0..=case.config.max_faulty() {
+        let kind = FaultKind::KillReplica(set, (first + number) % case.config.replicas);
+        add_fault(case, start + step * u32::from(number), Duration::ZERO, kind);
     }
 }
