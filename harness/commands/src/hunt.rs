@@ -81,6 +81,7 @@ pub(crate) fn run(args: &Hunt, global: &Global, output: &Output) -> Exit {
 fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     let seed = args.seed.map(|seed| ("seed".to_owned(), seed.to_string()));
     let (text, experiment) = load(&args.file, seed.as_slice(), output)?;
+    tally_load::register_secrets(&experiment, &global.runs_dir);
     let Some(service) = experiment
         .service()
         .filter(|service| service.kind().has(Feature::Hunt))

@@ -182,6 +182,12 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
             against::print_dry_run(&comparisons, &settings, output)
         };
     }
+    // Some modes run only a part of an experiment, and store all of it.
+    if args.once || args.find_rate {
+        for (_, experiment) in &experiments {
+            tally_load::register_secrets(experiment, &settings.runs_dir);
+        }
+    }
     match &experiments[..] {
         [experiment] if args.once => return once::run(experiment, &settings, output),
         [(source, experiment)] if args.find_rate => {

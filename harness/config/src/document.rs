@@ -75,6 +75,15 @@ impl Node {
         }
     }
 
+    /// All strings in it, at any depth.
+    pub(crate) fn texts(&self) -> Vec<&str> {
+        match &self.value {
+            Value::Array(items) => items.iter().flat_map(Self::texts).collect(),
+            Value::Table(entries) => entries.iter().flat_map(|entry| entry.node.texts()).collect(),
+            _ => Vec::from_iter(self.text()),
+        }
+    }
+
     /// This node, with a number or a boolean converted to a string: `5` becomes `"5"`.
     pub(crate) fn coerced_to_text(&self) -> std::borrow::Cow<'_, Self> {
         let text = match &self.value {

@@ -61,10 +61,10 @@ pub const COPIES: &str = "files";
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
-    /// The path of `url` as written, if it names variables. Their values may be tokens, so they are masked like those
-    /// of every variable that an experiment names.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub url_path: Option<String>,
+    /// All strings of the file as written, if variables were filled into its URLs. Masking tells from them what came from
+    /// the environment.
+    #[serde(skip)]
+    pub written_texts: Vec<String>,
     /// The workload on Kubernetes, if the service is one; then `url` is given only if requests do not go through its
     /// Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]

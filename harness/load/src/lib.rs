@@ -58,7 +58,7 @@ pub use requests::{BoundLoads, RequestPosition, flawed};
 pub use routing::{RoutingTable, TargetNode};
 pub use scenario::iterate::iterate;
 pub use schema::keep_imports;
-pub use secrets::register_secrets;
+pub use secrets::{register_secrets, register_unused_secrets};
 pub use tally_trial::TrialError;
 pub use transport::{Pace, Transport, WriteRequest};
 pub use validate::check_files;

@@ -103,7 +103,14 @@ pub(crate) fn completion(
         };
         (done, String::new())
     } else if let Some(response) = response {
-        with_response(loads, load, request, sent, response, values)
+        let judge = || with_response(loads, load, request, sent, response, values);
+        let judged = judge();
+        // A reason is truncated as it is made, so it is made again once the secrets of the request are known.
+        if judged.0.outcome != Outcome::Ok && crate::secrets::learn_headers(request, values) {
+            judge()
+        } else {
+            judged
+        }
     } else {
         (without_response(sent), String::new())
     };

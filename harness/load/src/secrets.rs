@@ -1,10 +1,18 @@
-//! Registers the secrets of an experiment, so that everything which writes text masks them.
+//! Registers the secrets of an experiment and the tokens of its exchanges, so that everything which writes text masks them.
 
 use std::path::Path;
+use std::time::Duration;
 
 use serde::Serialize;
+use tally_clients::Response;
 use tally_config::Experiment;
-use tally_secrets::Secret;
+use tally_request::Values;
+use tally_secrets::{Secret, is_harmless_header, is_recordable_header, learn_body, learn_value, learn_words};
+
+use crate::protocol::PreparedRequest;
+
+/// How much of a page is searched for tokens if nothing quotes it. The search takes time from the sending thread.
+const UNQUOTED_PAGE_BYTES: usize = 4 << 10;
 
 /// Registers the secrets of `experiment`, whose runs go to `runs`. Call it before anything is recorded.
 ///
@@ -23,23 +31,95 @@ pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
     literals.map(|secret| secret.variable).collect()
 }
 
+/// Registers the credentials that `source` has beyond those of its `experiment`. Call it before the source is stored.
+pub fn register_unused_secrets(source: &str, experiment: &Experiment, runs: &Path) {
+    if experiment.service().is_some() {
+        let used = serde_json::to_string(experiment).unwrap_or_default();
+        tally_secrets::register(tally_secrets::discover_unused(
+            source,
+            &used,
+            &public_names(experiment, runs),
+        ));
+    }
+}
+
 /// Finds, registers and returns the secrets in `part`: the experiment, alone or with the requests from its files.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
-    let folder = experiment.service().map(|service| &service.folder);
-    // Reports and `repro.sh` must show these names and paths unmasked. `discover` takes them as one text.
-    let public_names = (
-        &experiment.name,
-        runs,
-        folder,
-        std::env::current_dir().ok(),
-        std::env::current_exe().ok(),
-    );
-    let part = serde_json::to_value(part).unwrap_or_default();
     let found = tally_secrets::discover(
-        &part,
+        &serde_json::to_value(part).unwrap_or_default(),
+        experiment.service().map_or(&[], |service| &service.written_texts),
         &|name| std::env::var(name).ok(),
-        &format!("{public_names:?}"),
+        &public_names(experiment, runs),
     );
     tally_secrets::register(found.iter().cloned());
     found
+}
+
+/// The names, paths and addresses that reports and `repro.sh` must show unmasked, as one text.
+fn public_names(experiment: &Experiment, runs: &Path) -> String {
+    let service = experiment.service();
+    let urls = service.into_iter().flat_map(|service| {
+        let nodes = service.running.iter().flat_map(|node| &node.url);
+        nodes.chain(&service.url).chain(&service.connection.connect_to)
+    });
+    let names = (
+        &experiment.name,
+        runs,
+        service.map(|service| &service.folder),
+        std::env::current_dir().ok(),
+        std::env::current_exe().ok(),
+        Vec::from_iter(urls.map(|url| format!("{}:{}", url.host, url.port))),
+    );
+    format!("{names:?}")
+}
+
+/// Learns the tokens in the `response` to a login, or to another request that issues credentials. Every `{{ id }}` of the
+/// trial contains `tag`.
+pub(crate) fn learn_response(request: &PreparedRequest, response: &Response, is_quoted: bool, tag: &str) {
+    for (name, value) in response.headers() {
+        if name.eq_ignore_ascii_case("set-cookie") {
+            let cookie = value.split(';').next().and_then(|pair| pair.split_once('='));
+            learn_value(cookie.map_or("", |(_, value)| value), tag);
+        } else if !is_harmless_header(name) {
+            learn_words(value, tag);
+        }
+    }
+    let is_error = request.protocol.status(response).is_error();
+    // A body that cannot be decoded is not quoted either.
+    let _ = request.decode(response, Duration::ZERO, |view| {
+        let text = view.text();
+        let is_page = text.trim_start().starts_with('<');
+        let end = if is_page && !is_quoted {
+            UNQUOTED_PAGE_BYTES
+        } else {
+            text.len()
+        };
+        let text = &text[..text.floor_char_boundary(end)];
+        if is_error {
+            // A code such as `invalid_credentials` stays readable.
+            learn_words(text, tag);
+        } else {
+            learn_body(text, tag);
+        }
+    });
+}
+
+/// Learns the values of the headers of `request` that are not recorded, because its response may repeat them. Returns whether
+/// one is new.
+pub(crate) fn learn_headers(request: &PreparedRequest, values: &Values<'_>) -> bool {
+    if !request.bound.commands().is_empty() {
+        return false;
+    }
+    let mut bytes = Vec::new();
+    request.bound.write(values, &mut bytes);
+    let lines = bytes.split(|byte| *byte == b'\n').skip(1);
+    let head = lines.map_while(|line| std::str::from_utf8(line).ok()?.split_once(": "));
+    let mut is_new = false;
+    for (name, value) in head {
+        // Cookies are masked one by one, with the credentials of their user.
+        if !name.eq_ignore_ascii_case("cookie") && !is_recordable_header(name, value.trim(), values.id) {
+            is_new |= learn_value(value.trim(), values.id);
+        }
+    }
+    is_new
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Response};
 use tally_history::{Cause, Completion};
 use tally_request::{BoundCheck, CheckOutcome, Values};
-use tally_secrets::{is_credential_header, mask, redact, with_issued};
+use tally_secrets::{is_credential_header, is_key_name, is_recordable_header, quote, redact, with_issued};
 
 use crate::protocol::PreparedRequest;
 
@@ -22,8 +22,6 @@ const MAX_ENTRIES: usize = 2_000;
 const MAX_SHOWN_CHARS: usize = 2_000;
 /// The bytes of a body that are kept until it is masked.
 const MAX_KEPT_BYTES: usize = 32 << 10;
-/// The most words of one body or header that are masked as possible tokens.
-const MAX_TOKENS_PER_TEXT: usize = 100;
 
 /// A request with its results, or a remark about what happened between requests.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -46,9 +44,9 @@ pub struct Entry {
     pub succeeded: Option<bool>,
     /// Why not, or the remark.
     pub remark: Option<String>,
-    /// Whether the response may have credentials under unknown names.
+    /// The request's `{{ id }}`, which is no secret in any header.
     #[serde(skip)]
-    pub(crate) issues_secrets: bool,
+    id: String,
 }
 
 /// A request or a response.
@@ -110,7 +108,7 @@ impl Message {
         for (name, value) in &mut self.headers {
             let name = name.to_ascii_lowercase();
             // CORS headers such as `Access-Control-Allow-Credentials` only sound like credentials.
-            if !is_credential_header(&name) || name.starts_with("access-control-") {
+            if !(is_credential_header(&name) || is_key_name(&name)) || name.starts_with("access-control-") {
                 continue;
             }
             if name == "cookie" || name == "set-cookie" {
@@ -119,6 +117,16 @@ impl Message {
                 *value = mask_after(' ', value, secrets);
             } else {
                 secrets.insert(std::mem::replace(value, "***".to_owned()));
+            }
+        }
+    }
+
+    /// Masks the headers of a request that are not known to be harmless. Its cookies and its scheme of authorization keep
+    /// their names.
+    fn mask_unknown_headers(&mut self, id: &str) {
+        for (name, value) in &mut self.headers {
+            if !is_credential_header(name) && !is_recordable_header(name, value, id) {
+                "***".clone_into(value);
             }
         }
     }
@@ -167,6 +175,7 @@ impl Entry {
         values: &Values<'_>,
         exchange: &Exchange,
     ) -> Self {
+        crate::secrets::learn_headers(request, values);
         let duration = exchange
             .sent
             .last_byte_ns
@@ -199,6 +208,7 @@ impl Entry {
         Self {
             exchanges: Vec::from_iter(decoded),
             duration,
+            id: values.id.to_owned(),
             checks: checks.iter().filter_map(judge).collect(),
             ..Self::default()
         }
@@ -226,7 +236,7 @@ impl Entry {
 
     fn mask(&mut self) {
         let mask_and_shorten = |text: &mut String| {
-            *text = redact(&mask(text));
+            *text = redact(&quote(text, usize::MAX));
             if let Some((end, _)) = text.char_indices().nth(MAX_SHOWN_CHARS) {
                 text.replace_range(end.., " ...");
             }
@@ -243,13 +253,6 @@ impl Entry {
             .chain(self.captures.iter_mut().map(|(_, value)| value))
             .for_each(mask_and_shorten);
     }
-}
-
-/// The words of `text` that look generated.
-fn possible_tokens(text: &str) -> impl Iterator<Item = String> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"+-._~%".contains(c));
-    let is_token = |word: &&str| word.len() >= 16 && word.contains(|c: char| c.is_ascii_digit());
-    words.filter(is_token).map(str::to_owned)
 }
 
 #[derive(Debug, Default)]
@@ -297,13 +300,8 @@ impl Trace {
         for message in entry.messages() {
             message.mask_credential_headers(&mut state.secrets);
         }
-        if entry.issues_secrets {
-            let responses = entry.exchanges.iter_mut().flat_map(|(_, response)| response);
-            for text in responses.flat_map(Message::texts) {
-                state
-                    .secrets
-                    .extend(possible_tokens(text).take(MAX_TOKENS_PER_TEXT));
-            }
+        for (request, _) in &mut entry.exchanges {
+            request.mask_unknown_headers(&entry.id);
         }
         state.entries.push(entry);
     }

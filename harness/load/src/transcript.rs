@@ -9,7 +9,7 @@ pub(crate) fn excerpt(text: &str) -> String {
         tally_base::Sanitizer::replacing(&[('\0', "\\0"), ('\t', "\\t"), ('\n', "\\n"), ('\r', "\\r")]);
     rules
         .truncating(EXCERPT_CHARS, "...")
-        .apply(tally_secrets::mask(text).trim_end())
+        .apply(tally_secrets::quote(text, EXCERPT_CHARS).trim_end())
 }
 
 /// Like [`excerpt`], for a URL that a service has issued: without the parts that grant access.

@@ -46,7 +46,7 @@ pub(crate) fn sanitize(line: &str) -> String {
     let rules = tally_base::Sanitizer::replacing(&[('\0', "\\0"), ('\t', " "), ('\n', "\\n"), ('\r', "\\r")]);
     rules
         .truncating(MAX_LINE_CHARS, " ...")
-        .apply(&tally_secrets::mask(line))
+        .apply(&tally_secrets::quote(line, MAX_LINE_CHARS))
 }
 
 #[cfg(test)]

@@ -468,7 +468,12 @@ impl Instance {
         is_over.then(|| Crash {
             program: self.label.clone(),
             ended: view.ended.clone().unwrap_or_default(),
-            lines: view.last_lines.clone(),
+            // The supervisor does not know the tokens of logins.
+            lines: view
+                .last_lines
+                .iter()
+                .map(|line| tally_secrets::quote(line, usize::MAX).into_owned())
+                .collect(),
             is_port_taken: view.is_port_taken,
             log: self.log.clone(),
         })

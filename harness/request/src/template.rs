@@ -98,6 +98,10 @@ impl TryFrom<Stored> for Template {
 
     fn try_from(stored: Stored) -> Result<Self, ParseError> {
         match stored {
+            // Masking leaves labels that are no filters, as in `{{ env.URL | piece 1 }}`.
+            Stored::Text(text) if text.contains("{{ env.") => {
+                Ok(Self::parse(&text).unwrap_or_else(|_| Self::literal(&text)))
+            }
             Stored::Text(text) => Self::parse(&text),
             Stored::Structured { json } => Self::structured(&json),
         }

@@ -1,11 +1,11 @@
 //! Hides credentials in errors about input that could not be parsed, and whose secrets are therefore not registered.
 
 use crate::forms::{is_distinctive, is_word, token_after_scheme};
-use crate::names::{is_credential_field, is_credential_variable};
+use crate::names::{is_credential_field, is_credential_variable, is_key_name};
 use crate::scan::{scan, url_passwords};
 
-fn is_credential(name: &str) -> bool {
-    is_credential_field(name) || is_credential_variable(name)
+pub(crate) fn is_credential(name: &str) -> bool {
+    is_credential_field(name) || is_credential_variable(name) || is_key_name(name)
 }
 
 /// `source` with an asterisk for each byte of its credentials, so that offsets stay valid.

@@ -13,6 +13,7 @@ use crate::discover::variable_for;
 use crate::forms::is_distinctive;
 use crate::names::{hints_at_credential, is_container_credential, is_credential_variable, is_setting_name};
 use crate::scan::{is_credential_flag, scan};
+use crate::shape::{is_quantity, without_index};
 
 /// The most values that are masked, because each costs time on every record. Known credentials come first.
 const MAX_SECRETS: usize = 1024;
@@ -270,22 +271,6 @@ fn is_word(text: &str) -> bool {
         .char_indices()
         .all(|(index, c)| c.is_lowercase() || index == 0 && c.is_uppercase());
     text.len() <= MAX_WORD_LENGTH && (is_lower_case_or_capitalised || text.chars().all(char::is_uppercase))
-}
-
-/// Strips a number of at most two digits from the end: `node12` becomes `node`.
-fn without_index(piece: &str) -> &str {
-    let stem = piece.trim_end_matches(|c: char| c.is_ascii_digit());
-    if piece.len() - stem.len() <= 2 {
-        stem
-    } else {
-        piece
-    }
-}
-
-/// A number, with or without a unit: `1048576`, `512mb`, `30000ms`.
-fn is_quantity(text: &str) -> bool {
-    let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    !number.is_empty() && number.chars().all(|c| c.is_ascii_digit()) && text.len() - number.len() <= 3
 }
 
 #[cfg(test)]

@@ -4,23 +4,27 @@
 //! with `{{ env.NAME }}`. Typed credentials are passed around as pairs of name and value.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use serde_json::Value;
 
 use crate::Secret;
-use crate::forms::{forms, is_distinctive, is_word, token_after_scheme};
-use crate::names::{is_credential_field, is_credential_variable};
+use crate::environment::{self, is_existing_path};
+use crate::forms::{encodings, forms, is_distinctive, is_word, token_after_scheme};
+use crate::headers::is_harmless_header;
+use crate::names::{is_credential_field, is_credential_variable, is_key_name};
 use crate::scan::{is_credential_flag, scan};
+use crate::shape::looks_generated;
 use crate::sources::Sources;
 
 /// The most typed credentials that are masked.
 const MAX_TYPED: usize = 256;
 
 /// The secrets of `experiment`, given in its serialised form. `environment` looks a variable up. A value that is a part of
-/// `public`, the paths and names that Tally must be able to print, is no secret.
+/// `public`, the paths and names that Tally must be able to print, is no secret. If variables were filled into its URLs,
+/// `written` has its strings as the user wrote them.
 pub fn discover(
     experiment: &Value,
+    written: &[String],
     environment: &dyn Fn(&str) -> Option<String>,
     public: &str,
 ) -> Vec<Secret> {
@@ -28,8 +32,16 @@ pub fn discover(
     let mut typed = Vec::new();
     collect_strings(experiment, &mut texts, &mut typed);
     typed.extend(Sources::of(experiment, &texts, &typed).literals);
-    let whole_values = typed.clone();
+    let (headers, fields) = possible_credentials(experiment, &texts);
+    let whole_values = [&typed[..], &headers].concat();
     typed.extend(texts.iter().flat_map(|text| credentials_in(text)));
+    let certain: BTreeSet<&str> = typed.iter().map(|(_, value)| *value).collect();
+    typed.extend(
+        headers
+            .into_iter()
+            .chain(fields)
+            .filter(|(_, value)| !certain.contains(value)),
+    );
     // `{{ token }}` and `$TOKEN` only refer to a credential.
     typed.retain(|(_, value)| !value.contains("{{") && !value.starts_with('$'));
 
@@ -42,7 +54,12 @@ pub fn discover(
     }
     typed.retain(|(_, value)| distinct.contains(value));
 
-    let mut secrets = environment_secrets(&texts, environment);
+    let written: Vec<&str> = written.iter().map(String::as_str).collect();
+    let mut secrets = environment::secrets(
+        &texts,
+        if written.is_empty() { &texts } else { &written },
+        environment,
+    );
     for (name, written) in &typed {
         let is_first_occurrence = distinct.remove(written);
         if !is_first_occurrence {
@@ -70,45 +87,107 @@ pub fn discover(
         secrets.extend(typed_secrets(name, value, decoded));
     }
 
-    let is_path = |value: &str| value.starts_with('/') && Path::new(value).exists();
-    secrets.retain(|secret| !public.contains(&secret.value) && !is_path(&secret.value));
+    secrets.retain(|secret| !public.contains(&secret.value) && !is_existing_path(&secret.value));
     // A token may be found both by the name of its header and by its form.
     let mut seen = BTreeSet::new();
     secrets.retain(|secret| seen.insert(secret.value.clone()));
     secrets
 }
 
-/// The values of the environment variables that `texts` refer to, except those whose masking would hide ordinary text.
-fn environment_secrets(texts: &[&str], environment: &dyn Fn(&str) -> Option<String>) -> Vec<Secret> {
+/// The credentials in the `source` of an experiment that its serialised form lacks: those in comments, and those that a flag
+/// has replaced. The source is stored all the same.
+pub fn discover_unused(source: &str, experiment: &str, public: &str) -> Vec<Secret> {
     let mut secrets = Vec::new();
-    for name in texts
-        .iter()
-        .flat_map(|text| environment_variables(text))
-        .collect::<BTreeSet<_>>()
+    for (name, place) in scan(source, crate::conceal::is_credential)
+        .into_iter()
+        .take(MAX_TYPED)
     {
-        let Some(value) = environment(name) else { continue };
-        let has_credential_name =
-            is_credential(name) || ["KEY", "PASS", "LOGIN"].iter().any(|end| name.ends_with(end));
-        // A setting that the file also spells out is stored with the file.
-        let is_spelled_out =
-            count_occurrences(texts, &value) > 0 && (!has_credential_name || is_word(&value));
-        // Masking the password of `postgres://postgres:postgres@db` would also mask the name of the protocol.
-        let has_common_password = value.contains("://")
-            && credentials_in(&value)
-                .into_iter()
-                .any(|(_, password)| is_word(password) && count_occurrences(texts, password) > 0);
-
-        let is_maskable = is_distinctive(&value) || (has_credential_name && value.len() >= 4);
-        if is_maskable && !is_spelled_out && !has_common_password {
-            secrets.push(Secret {
-                variable: name.to_owned(),
-                value,
-                typed: false,
-            });
+        let value = token_after_scheme(&source[place.clone()]).unwrap_or(&source[place]);
+        // An expression or an escape is spelled differently once it is parsed.
+        let is_token = looks_generated(value) && !value.contains(['(', '\\', ' ']);
+        if is_token
+            && !public.contains(value)
+            && !encodings(value).iter().any(|(_, form)| experiment.contains(form))
+        {
+            secrets.extend(typed_secrets(name, value, value.to_owned()));
         }
     }
-
     secrets
+}
+
+type Pairs<'a> = Vec<(&'a str, &'a str)>;
+
+/// The headers that are not known to be harmless, and the fields that are named like keys.
+///
+/// Without such a name, a value that is also in a path, a body or a check is left out. It is data, and the stored experiment
+/// could not run with a variable in its place.
+fn possible_credentials<'a>(experiment: &'a Value, texts: &[&'a str]) -> (Pairs<'a>, Pairs<'a>) {
+    let (mut headers, mut settings) = (Vec::new(), Vec::new());
+    collect_headers(experiment, "", &mut headers, &mut settings);
+    let mut fields = Vec::new();
+    for text in texts {
+        // These names are those of data, except in a query.
+        let is_ambiguous = |name: &str| ["key", "code", "sig", "auth", "ticket"].contains(&name);
+        let query = text.split_once('?').map_or("", |(_, query)| query);
+        let parameters = query.split('&').filter_map(|field| field.split_once('='));
+        fields.extend(
+            parameters.filter(|(name, value)| is_ambiguous(name) && !value.contains([' ', '"', '\''])),
+        );
+        let named = scan(text, is_key_name)
+            .into_iter()
+            .filter(|(name, _)| is_key_name(name));
+        fields.extend(named.map(|(name, place)| (name, &text[place])));
+    }
+    settings.extend(headers.iter().chain(&fields).map(|(_, value)| *value));
+
+    // A header with a recognised credential inside keeps the rest of its value.
+    headers.retain(|(name, value)| !is_harmless_header(name) && credentials_in(value).next().is_none());
+    for pairs in [&mut headers, &mut fields] {
+        let mut seen = BTreeSet::new();
+        pairs.retain(|(name, value)| {
+            (is_key_name(name) || looks_generated(value)) && !value.contains("{{") && seen.insert(*value)
+        });
+        pairs.truncate(MAX_TYPED);
+        pairs.retain(|(name, value)| {
+            is_key_name(name) && looks_generated(value)
+                || count_occurrences(texts, value) <= count_occurrences(&settings, value)
+        });
+    }
+    (headers, fields)
+}
+
+/// Collects the headers below `key`, and the `settings` of programs: their arguments and variables.
+fn collect_headers<'a>(value: &'a Value, key: &str, headers: &mut Pairs<'a>, settings: &mut Vec<&'a str>) {
+    match value {
+        Value::String(text) if matches!(key, "command" | "environment") => settings.push(text),
+        Value::Array(items) => match &items[..] {
+            [Value::String(name), Value::String(value)] if key == "headers" => headers.push((name, value)),
+            // An override is a dotted key and a TOML value.
+            [Value::String(path), Value::String(value)] if path.contains(".headers.") => {
+                headers.push((
+                    path.rsplit('.').next().unwrap_or(path),
+                    value.trim_matches(['"', '\'']),
+                ));
+            }
+            _ => {
+                for pair in items
+                    .windows(2)
+                    .filter(|pair| pair[0] == "-H" || pair[0] == "--header")
+                {
+                    headers.extend(pair[1].as_str().and_then(|line| line.split_once(": ")));
+                }
+                for item in items {
+                    collect_headers(item, key, headers, settings);
+                }
+            }
+        },
+        Value::Object(fields) => {
+            for (key, field) in fields {
+                collect_headers(field, key, headers, settings);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// The secret for the `decoded` value of a typed credential. If it is `written` in an encoding that masking would not
@@ -211,14 +290,6 @@ fn credentials_in(text: &str) -> impl Iterator<Item = (&str, &str)> {
     found.map(|(name, place)| (name, &text[place]))
 }
 
-/// The names that follow `env.` in templates and checks.
-fn environment_variables(text: &str) -> impl Iterator<Item = &str> {
-    let rests = text.split("env.").skip(1);
-    rests
-        .filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next())
-        .filter(|name| !name.is_empty())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -230,7 +301,7 @@ mod tests {
             let variable = environment.iter().find(|(known, _)| *known == name);
             variable.map(|(_, value)| (*value).to_owned())
         };
-        let secrets = discover(experiment, &lookup, "/srv/alexander/runs").into_iter();
+        let secrets = discover(experiment, &[], &lookup, "/srv/alexander/runs").into_iter();
         secrets
             .map(|secret| format!("{}={}", secret.variable, secret.value))
             .collect()
@@ -267,6 +338,24 @@ mod tests {
         assert_eq!(
             Vec::from_iter(credential_sources(&experiment)),
             ["derived", "k", "row.c"]
+        );
+    }
+
+    #[test]
+    fn an_unknown_header_is_a_credential_unless_it_is_plain_or_also_data() {
+        let experiment = json!({
+            "headers": [["X-Gate", "q7Zr4Lm9"], ["X-Shop", "s8Hp2Lk4"], ["X-Client", "load-test-client"], ["If-Match", "e7Tg9Aa1"]],
+            "environment": [["GATE", "q7Zr4Lm9"]],
+            "check": "body == 's8Hp2Lk4'",
+            "path": "/a?private_token=p3Rv8Tk1&next_token=n3Xt8Tk1&code=f4Nc7Cd2&key=colours",
+        });
+        assert_eq!(
+            found(&experiment, &[]),
+            [
+                "TALLY_X_GATE=q7Zr4Lm9",
+                "TALLY_CODE=f4Nc7Cd2",
+                "TALLY_PRIVATE_TOKEN=p3Rv8Tk1"
+            ]
         );
     }
 

@@ -63,7 +63,7 @@ pub(crate) fn forms(secret: &Secret) -> Vec<(String, String)> {
 
 /// The value, and what a service may repeat of it: the token of `Bearer TOKEN`, the password of `USER:PASSWORD`, the values of
 /// cookies, and the lines of a key file.
-fn parts(value: &str) -> Vec<&str> {
+pub(crate) fn parts(value: &str) -> Vec<&str> {
     let mut parts: Vec<&str> = value.lines().collect();
     parts.extend(token_after_scheme(value));
     parts.extend(
@@ -100,7 +100,14 @@ pub(crate) fn is_distinctive(value: &str) -> bool {
 /// Whether `value` may also be an ordinary word or number. Such a secret is masked only where it stands alone.
 pub(crate) fn is_word(value: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphabetic() || c == '-' || c == '_';
-    value.len() <= 20 && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
+    // Random letters change their case more often than a name does.
+    let humps = value
+        .as_bytes()
+        .windows(2)
+        .filter(|pair| pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase());
+    value.len() <= 20
+        && humps.count() < 3
+        && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
 }
 
 /// `text` in every encoding, as pairs of the name of the encoding and the result. The first is `text` itself, with an
@@ -145,7 +152,48 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     }
 
     all.push(("hex", hex::encode(text)));
+    all.push(("hex", hex::encode_upper(text)));
+    // Go's templates, and .NET.
+    all.push((
+        "xml",
+        quoted
+            .replace("&quot;", "&#34;")
+            .replace('\'', "&#39;")
+            .replace('+', "&#43;"),
+    ));
+    all.push((
+        "lowercase url",
+        lowercase_escapes(&utf8_percent_encode(text, ALL_BUT_UNRESERVED).to_string()),
+    ));
+    all.dedup_by(|next, first| next.1 == first.1);
+
+    let twice: Vec<_> = all
+        .iter()
+        .filter_map(|(encoding, form)| encoded_again(encoding, form))
+        .collect();
+    all.extend(twice);
     all
+}
+
+/// A `form` after the second encoding that usually follows its first: base64 or a URL in a query, and JSON in JSON.
+fn encoded_again(encoding: &str, form: &str) -> Option<(&'static str, String)> {
+    let in_query = || utf8_percent_encode(form, ALL_BUT_UNRESERVED).to_string();
+    let (name, again) = match encoding {
+        "base64" => ("base64 | url", in_query()),
+        "url" => ("url | url", in_query()),
+        "escaped" => ("escaped | escaped", json_escaped(form)),
+        _ => return None,
+    };
+    (again != form).then_some((name, again))
+}
+
+/// Percent-encoded text with `%2f` for `%2F`.
+fn lowercase_escapes(encoded: &str) -> String {
+    let mut lowercase = encoded.to_owned();
+    for (at, _) in encoded.match_indices('%') {
+        lowercase[at..at + "%2F".len()].make_ascii_lowercase();
+    }
+    lowercase
 }
 
 /// `text` as it stands between the quotes of a JSON string.

@@ -50,6 +50,40 @@ pub fn write_file(path: &Path, content: Content, bytes: impl AsRef<[u8]>) -> io:
     std::fs::write(path, content.mask(bytes.as_ref()))
 }
 
+/// Masks learned tokens in the logs in `directory`, once their writers have ended. A program may log a token before Tally has
+/// received it, so this cannot happen earlier.
+///
+/// # Errors
+/// If a log cannot be read or replaced.
+pub fn mask_logs(directory: &Path) -> io::Result<()> {
+    /// A longer line is searched in parts, because the search takes many times its size in memory.
+    const MAX_LINE_BYTES: usize = 1 << 20;
+    if crate::learned::is_empty() || !directory.is_dir() {
+        return Ok(());
+    }
+    for entry in std::fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()? {
+        let (path, metadata) = (entry.path(), entry.metadata()?);
+        if !metadata.is_file() {
+            continue;
+        }
+        let log = std::fs::read(&path)?;
+        let mut masked = Vec::with_capacity(log.len());
+        for line in log
+            .split_inclusive(|byte| *byte == b'\n')
+            .flat_map(|line| line.chunks(MAX_LINE_BYTES))
+        {
+            masked.extend_from_slice(&crate::learned::mask(line));
+        }
+        if masked != log {
+            let draft = directory.join(".masked.tmp");
+            write_file(&draft, Content::Text, masked)?;
+            std::fs::set_permissions(&draft, metadata.permissions())?;
+            std::fs::rename(&draft, &path)?;
+        }
+    }
+    Ok(())
+}
+
 /// Prints a line on standard output, without secrets.
 ///
 /// # Errors

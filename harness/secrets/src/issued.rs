@@ -1,5 +1,5 @@
-//! Secrets that the service issues during a run: tokens and cookies. There may be millions, so they are not registered for the whole
-//! process. Instead, a thread masks those of one user while it describes that user's request and response.
+//! The credentials that one user holds: its variables, cookies and row of data. There may be millions, so they are not registered for
+//! the whole process. Instead, a thread masks those of one user while it describes that user's request and response.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -14,6 +14,7 @@ thread_local! {
 /// occur in unrelated text.
 pub fn with_issued<T>(mut values: Vec<String>, describe: impl FnOnce() -> T) -> T {
     values.retain(|value| value.len() >= MIN_PART_BYTES);
+    ISSUED.with_borrow(|enclosing| values.extend_from_slice(enclosing));
     // Longest first, because one value may contain another.
     values.sort_by_key(|value| std::cmp::Reverse(value.len()));
     let previous_values = ISSUED.replace(values);
@@ -41,6 +42,12 @@ pub(crate) fn mask(mut text: Cow<'_, str>) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_nested_call_keeps_the_secrets_of_the_enclosing_one() {
+        let inner = || super::with_issued(vec!["password1".into()], || crate::mask("cookie123 password1"));
+        assert_eq!(super::with_issued(vec!["cookie123".into()], inner), "*** ***");
+    }
+
     #[test]
     fn an_issued_secret_is_masked_in_any_encoding_and_only_meanwhile() {
         let text = "7 a/b+c/d+e ?t=a%2Fb%2Bc%2Fd%2Be";

@@ -6,16 +6,23 @@
 //!
 //! A secret becomes `{{ env.NAME }}`, and an encoded one `{{ env.NAME | base64 }}` or the like. Different texts stay different, so
 //! checkers may compare masked values; masking twice changes nothing.
+//!
+//! Tokens that the service issues are not known in advance. They become `***` in what passes [`quote`], as all text from a
+//! request, a response or a log must.
 
 mod conceal;
 mod container;
 mod discover;
+mod environment;
 mod forms;
 pub mod gate;
+mod headers;
 mod issued;
+mod learned;
 mod masker;
 mod names;
 mod scan;
+mod shape;
 mod sources;
 mod tokens;
 
@@ -26,16 +33,20 @@ use serde::{Deserialize, Serialize};
 
 pub use conceal::{conceal, conceal_source, redact};
 pub use container::ContainerSecrets;
-pub use discover::{credential_sources, discover};
+pub use discover::{credential_sources, discover, discover_unused};
 use gate::Content;
+pub use headers::{is_harmless_header, is_recordable_header};
 pub use issued::with_issued;
+pub use learned::{learn_body, learn_value, learn_words, quote};
 use masker::{Masker, Words};
-pub use names::{is_credential_field, is_credential_header, is_credential_variable};
+pub use names::{is_credential_field, is_credential_header, is_credential_variable, is_key_name};
+pub use shape::looks_generated;
 
 /// A value that must not be recorded or shown.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// The environment variable that holds it. For a `typed` secret, the name that replaces it in the stored experiment.
+    /// The environment variable that holds it, followed by `| piece N` if it holds more.
+    /// For a `typed` secret, the name that replaces it in the stored experiment.
     pub variable: String,
     /// The value.
     pub value: String,

@@ -136,6 +136,23 @@ pub fn is_credential_field(name: &str) -> bool {
             .any(|name| CREDENTIAL_FIELDS.contains(&normalized_name(name).as_str()))
 }
 
+/// Whether a header or field is named like the key of an API: `X-Functions-Key`, `private_token`. Unlike the tests above, this
+/// one decides only what is masked, never what is sent.
+pub fn is_key_name(name: &str) -> bool {
+    const KINDS_OF_KEY: &str = "access account admin api app application auth client consumer encryption function functions \
+        licence license master private secret service session shared signing subscription";
+    const TOKENS_OF_DATA: &str =
+        "cluster continuation cursor idempotency next page pagination request resume sync";
+    let name = normalized_name(name);
+    let ends_in = |start: &str, words: &str| words.split_whitespace().any(|word| start.ends_with(word));
+    name.strip_suffix("key")
+        .is_some_and(|start| ends_in(start, KINDS_OF_KEY))
+        || name
+            .strip_suffix("token")
+            .is_some_and(|start| !ends_in(start, TOKENS_OF_DATA))
+        || ends_in(&name, "secret signature credential jwt")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -162,14 +162,14 @@ pub(crate) fn read_target(
         checks: Vec::new(),
         folder: PathBuf::new(),
         outside_base_path: None,
-        url_path: None,
+        written_texts: Vec::new(),
         hosts: Vec::new(),
         agent_contexts: Vec::new(),
         agent_image: None,
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
 
-    service.url_path = path_with_placeholders(target);
+    service.written_texts = written_texts(file, target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
     if service.has_containers() && service.running.is_empty() {
@@ -205,12 +205,20 @@ fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagno
     }
 }
 
-/// The path of an HTTP `url` as written, if it has placeholders. See [`Service::url_path`].
-fn path_with_placeholders(target: &Reader) -> Option<String> {
-    let written = super::database_url::first_url(target.node("url")?).text()?;
-    let (_, path) = written.rsplit("://").next()?.split_once('/')?;
-    let is_http = target.scheme.is_none();
-    (is_http && path.contains("{{")).then(|| path.to_owned())
+/// See [`Service::written_texts`]. The URL of a database needs none, because its client keeps it as written.
+fn written_texts(file: &Reader, target: &Reader) -> Vec<String> {
+    let urls = target
+        .node("url")
+        .map(crate::document::Node::texts)
+        .unwrap_or_default();
+    let is_database = target.scheme.is_some() && !target.has("driver");
+    if is_database || !urls.iter().any(|url| url.contains("{{")) {
+        return Vec::new();
+    }
+    file.nodes()
+        .flat_map(|(_, node)| node.texts())
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Reads `error`, the condition under which a response with a successful status counts as an error.

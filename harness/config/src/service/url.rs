@@ -172,9 +172,13 @@ impl TryFrom<String> for Url {
     fn try_from(text: String) -> Result<Self, String> {
         // A stored URL was valid when it was written. Outside HTTP it always has a port, so it needs no default.
         let other_scheme = text.split_once("://").map(|(name, _)| (name, NO_DEFAULT_PORT));
-        Self::parse(&text)
-            .or_else(|_| Self::parse_with(&text, other_scheme))
-            .map_err(|(problem, _)| problem)
+        // Its path may have been masked since, and a placeholder is not valid in a URL.
+        let (valid, masked) = text.split_at(text.find("{{").unwrap_or(text.len()));
+        let mut url = Self::parse(valid)
+            .or_else(|_| Self::parse_with(valid, other_scheme))
+            .map_err(|(problem, _)| problem)?;
+        url.path.push_str(masked);
+        Ok(url)
     }
 }
 

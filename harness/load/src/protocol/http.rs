@@ -61,7 +61,9 @@ pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, readable_b
     for (name, value) in lines.filter_map(|line| line.split_once(": ")) {
         let is_among = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
         if !is_among(&ROUTINE_HEADERS) {
-            let value = if is_among(&CREDENTIAL_HEADERS) {
+            let value = if is_among(&CREDENTIAL_HEADERS)
+                || !tally_secrets::is_recordable_header(name, value, values.id)
+            {
                 "***".to_owned()
             } else {
                 excerpt(value)

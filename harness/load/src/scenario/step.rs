@@ -14,7 +14,7 @@ use tally_request::{
     BoundCheck, Cell, CellType, HasUrl as _, Headers, MAX_BODY, Name, Random, ResponseView, Values,
     absolute_url,
 };
-use tally_secrets::{mask, with_issued};
+use tally_secrets::{quote, with_issued};
 
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
@@ -240,6 +240,7 @@ impl<'a> Steps<'a> {
         if let Some(trace) = &self.loads.trace {
             trace.observe((&self.scenario.name, index), hop.request, Some(hop.response));
         }
+        self.learn_tokens(index, hop.response, false);
         session.cookies.follow(hop);
     }
 
@@ -296,6 +297,9 @@ impl<'a> Steps<'a> {
         let step = &self.scenario.steps[index];
         let (mut done, captured) = self.evaluate(index, session, exchange);
         let is_ok = done.outcome == Outcome::Ok;
+        if let Some(response) = &exchange.response {
+            self.learn_tokens(index, response, !is_ok);
+        }
         if !is_ok {
             // Evidence is truncated as it is made, so it is made again once the response's own secrets are known.
             done = with_issued(self.secrets(index, session, &captured), || {
@@ -498,6 +502,19 @@ impl<'a> Steps<'a> {
             || captures.any(|(variable, _)| self.scenario.secret_variables.contains(variable))
     }
 
+    /// Learns the tokens in a `response` to step `index`, if that issues any.
+    fn learn_tokens(self, index: usize, response: &Response, has_failed: bool) {
+        if self.issues_secrets(index) {
+            let is_quoted = has_failed || self.loads.trace.is_some();
+            crate::secrets::learn_response(
+                self.scenario.steps[index].request(),
+                response,
+                is_quoted,
+                &self.loads.tag,
+            );
+        }
+    }
+
     fn add_evidence(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) {
         let request = self.scenario.steps[index].request();
         let response = if let Some(status) = done
@@ -508,7 +525,10 @@ impl<'a> Steps<'a> {
         } else {
             describe(exchange, request)
         };
-        done.reason = done.reason.take().map(|reason| mask(&reason).into_owned());
+        done.reason = done
+            .reason
+            .take()
+            .map(|reason| quote(&reason, usize::MAX).into_owned());
         done.transcript = done.timing.sent.map(|_| Transcript {
             request: self.transcript(index, session),
             response,
@@ -531,7 +551,6 @@ impl<'a> Steps<'a> {
             Entry::of(&request, &step.load.checks, &values, exchange)
         });
         entry.step = Some(spec.name.clone());
-        entry.issues_secrets = self.issues_secrets(index);
         for ((capture, (variable, _)), value) in spec.captures.iter().zip(&step.captures).zip(captured) {
             let shown = match value {
                 Ok(Some(value)) if value.kind() == CellType::Null => "null",

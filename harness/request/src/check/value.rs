@@ -178,7 +178,7 @@ impl<'a> Value<'a> {
     pub(super) fn shown(&self) -> String {
         const MAX_CHARACTERS: usize = 60;
         let text = self.text();
-        let text = tally_secrets::mask(&text);
+        let text = tally_secrets::quote(&text, MAX_CHARACTERS);
         let mut short: String = text
             .chars()
             .take(MAX_CHARACTERS)

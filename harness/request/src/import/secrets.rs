@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use tally_secrets::{is_credential_field, is_credential_header};
+use tally_secrets::{is_credential_field, is_credential_header, is_key_name, looks_generated};
 
 use super::issued::{Issued, is_csrf_token_name};
 use super::text::Text;
@@ -151,7 +151,7 @@ impl Secrets {
         if let Some(placeholder) = self.issued_placeholder(name, value, is_credential) {
             return Some(placeholder);
         }
-        if is_credential {
+        if is_credential || is_key_name(name) && looks_generated(value) && !is_csrf_token_name(name) {
             return Some(self.environment_variable(name, place, value));
         }
         if is_csrf_token_name(name) {

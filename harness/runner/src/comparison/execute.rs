@@ -226,6 +226,9 @@ pub(super) fn create_record(plan: &ComparisonPlan, settings: &Settings) -> Resul
             .launcher(experiment)
             .register_secrets(experiment, &settings.runs_dir);
     }
+    if let Some(first) = plan.first_experiment() {
+        tally_load::register_unused_secrets(&plan.source, first, &settings.runs_dir);
+    }
     let arms = arm_records(plan);
     let start = ComparisonStart {
         name: plan.first_experiment().map_or("", |first| first.name.as_str()),

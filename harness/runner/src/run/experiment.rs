@@ -25,11 +25,13 @@ pub fn execute(
     let launcher = settings.launcher(experiment);
     // Checked before the run folder is created, or a refused run would become the latest one.
     if let Err(problem) = launcher.check(experiment) {
+        tally_load::register_secrets(experiment, &settings.runs_dir);
         output.error(&problem, None);
         return Finished::without_run(Exit::BadInput);
     }
 
     let credential_variables = launcher.register_secrets(experiment, &settings.runs_dir);
+    tally_load::register_unused_secrets(source, experiment, &settings.runs_dir);
     if !credential_variables.is_empty() {
         output.note_once(&format!(
             "credentials are not stored with the run: to repeat it with repro.sh, set {}",

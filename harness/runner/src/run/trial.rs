@@ -53,6 +53,9 @@ impl TrialRun<'_> {
         let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
 
         let Ended { result, mut cleanup } = target.run(&trial);
+        if let Err(error) = tally_secrets::gate::mask_logs(&directory.join("logs")) {
+            trial.event(&format!("the logs may still hold the tokens of logins: {error}"));
+        }
         if let Some(stop) = watch.stop_reason() {
             trial.event(&stop.sentence());
         }

@@ -146,5 +146,5 @@ pub(crate) fn last_lines(output: &[u8]) -> String {
         .map(str::trim)
         .filter(|line| !line.is_empty())
         .collect();
-    tally_secrets::mask(&lines[lines.len().saturating_sub(8)..].join("; ")).into_owned()
+    tally_secrets::quote(&lines[lines.len().saturating_sub(8)..].join("; "), usize::MAX).into_owned()
 }

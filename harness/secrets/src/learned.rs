@@ -1,0 +1,312 @@
+//! Tokens that Tally learns of during a run, above all from the responses to logins, whether or not a step captures them.
+//!
+//! A service may repeat one to any user or in its log, so they are known to the whole process. Every arrival may log in, so
+//! only hashes of a limited number are kept, and instead of encoding each token, the search decodes the text. They become
+//! `***` only in text that is quoted, never in values that a checker compares.
+
+mod decode;
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::hash::{DefaultHasher, Hasher as _};
+use std::ops::Range;
+use std::sync::{LazyLock, PoisonError, RwLock};
+
+use serde_json::Value;
+
+use crate::forms::MIN_PART_BYTES;
+use crate::names::{is_credential_field, is_credential_header};
+use crate::shape::{generated_words, is_host, is_short_and_plain, looks_generated};
+
+/// A token is stored as blocks of this many letters and digits, so that a long one is also recognised when it is cut.
+const BLOCK_BYTES: usize = 24;
+/// The blocks in each of the three generations, which then take about 3 MB each.
+const GENERATION_BLOCKS: usize = 100_000;
+/// The most tokens that are taken from one text.
+const MAX_TOKENS: usize = 256;
+/// The bytes of one text or token that are searched.
+const MAX_TEXT_BYTES: usize = 64 << 10;
+
+static TOKENS: LazyLock<RwLock<Tokens>> = LazyLock::new(RwLock::default);
+
+#[derive(Default)]
+struct Generation {
+    /// For the first bytes of a block, a bit for each length that such a block has.
+    lengths: HashMap<[u8; MIN_PART_BYTES], u32>,
+    hashes: HashSet<u64>,
+}
+
+/// The first generation stays, because it has the tokens of the setup and of users who log in once. The others rotate.
+#[derive(Default)]
+struct Tokens(Vec<Generation>);
+
+fn hash(block: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(block);
+    hasher.finish()
+}
+
+impl Tokens {
+    /// Adds the letters and digits of a token, which no escaping changes. Returns whether it is new.
+    fn insert(&mut self, token: &str, generation_blocks: usize) -> bool {
+        let mut letters = decode::unescape(token.as_bytes()).bytes;
+        letters.retain(u8::is_ascii_alphanumeric);
+        let last = &letters[letters.len().saturating_sub(BLOCK_BYTES)..];
+        let mut is_new = false;
+        for block in letters.chunks_exact(BLOCK_BYTES).chain([last]) {
+            let Some(head) = block.first_chunk() else { continue };
+            if self
+                .0
+                .last()
+                .is_none_or(|latest| latest.hashes.len() >= generation_blocks)
+            {
+                if self.0.len() == 3 {
+                    self.0.remove(1);
+                }
+                self.0.push(Generation::default());
+            }
+            if let Some(latest) = self.0.last_mut() {
+                *latest.lengths.entry(*head).or_default() |= 1 << block.len();
+                is_new |= latest.hashes.insert(hash(block));
+            }
+        }
+        is_new
+    }
+
+    /// The length of the longest block that `letters` begin with. If they are `cut`, the start of a block is enough.
+    fn block_at(&self, letters: &[u8], is_cut: bool) -> Option<usize> {
+        let head: &[u8; MIN_PART_BYTES] = letters.first_chunk()?;
+        let found = self.0.iter().filter_map(|generation| {
+            let lengths = generation.lengths.get(head)?;
+            (MIN_PART_BYTES..=BLOCK_BYTES).rev().find(|length| {
+                lengths & (1 << length) != 0
+                    && letters
+                        .get(..*length)
+                        .map_or(is_cut, |block| generation.hashes.contains(&hash(block)))
+            })
+        });
+        Some(found.max()?.min(letters.len()))
+    }
+
+    /// The places of tokens in `bytes`, whatever stands between their letters and digits.
+    fn find(&self, bytes: &[u8]) -> Vec<Range<usize>> {
+        let places: Vec<usize> = (0..bytes.len())
+            .filter(|at| bytes[*at].is_ascii_alphanumeric())
+            .collect();
+        let letters: Vec<u8> = places.iter().map(|at| bytes[*at]).collect();
+        let is_cut = bytes.ends_with(b"...");
+        let mut found: Vec<Range<usize>> = Vec::new();
+        let mut found_until = 0;
+        for start in 0..letters.len() {
+            let Some(length) = self.block_at(&letters[start..], is_cut) else {
+                continue;
+            };
+            let joins_previous = start <= found_until;
+            found_until = found_until.max(start + length);
+            let end = places[found_until - 1] + 1;
+            match found.last_mut() {
+                Some(previous) if joins_previous && places[start] <= previous.end + 1 => previous.end = end,
+                _ => found.push(places[start]..end),
+            }
+        }
+        found
+    }
+
+    fn mask<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        if self.0.is_empty() {
+            return Cow::Borrowed(bytes);
+        }
+        let text = decode::unescape(bytes);
+        let mut found = self.find(&text.bytes);
+        for (place, decoded) in decode::encoded_runs(&text.bytes) {
+            if !self.find(&decode::unescape(&decoded).bytes).is_empty() {
+                found.push(place);
+            }
+        }
+        if found.is_empty() {
+            return Cow::Borrowed(bytes);
+        }
+
+        found.sort_by_key(|place| place.start);
+        let (mut masked, mut copied_until) = (Vec::new(), 0);
+        for place in found {
+            if text.offsets[place.start] >= copied_until {
+                masked.extend([&bytes[copied_until..text.offsets[place.start]], b"***"].concat());
+            }
+            copied_until = copied_until.max(text.offsets[place.end]);
+        }
+        masked.extend(&bytes[copied_until..]);
+        Cow::Owned(masked)
+    }
+}
+
+/// Masks `tokens` in quoted text from now on, except those with `own_id`, which Tally has made up. Returns whether one is new.
+fn learn<'a>(tokens: impl Iterator<Item = &'a str>, own_id: &str) -> bool {
+    let is_foreign = |token: &&str| own_id.is_empty() || !token.contains(own_id);
+    let tokens: Vec<&str> = tokens.filter(is_foreign).take(MAX_TOKENS).collect();
+    let mut is_new = false;
+    for token in tokens {
+        let mut known = TOKENS.write().unwrap_or_else(PoisonError::into_inner);
+        is_new |= known.insert(start_of(token), GENERATION_BLOCKS);
+    }
+    is_new
+}
+
+fn start_of(text: &str) -> &str {
+    &text[..text.floor_char_boundary(MAX_TEXT_BYTES)]
+}
+
+/// Learns the words of `text` that look generated, except those with `own_id`. Returns whether one is new.
+pub fn learn_words(text: &str, own_id: &str) -> bool {
+    learn(generated_words(start_of(text)), own_id)
+}
+
+/// Like [`learn_words`], and also learns `value` as a whole unless it is evidently harmless.
+pub fn learn_value(value: &str, own_id: &str) -> bool {
+    learn(tokens_of_value(start_of(value)), own_id)
+}
+
+/// Learns each value of a `body` in JSON, and the generated words of any other.
+pub fn learn_body(body: &str, own_id: &str) {
+    let Ok(root) = serde_json::from_str::<Value>(start_of(body)) else {
+        learn_value(body.trim(), own_id);
+        return;
+    };
+    let mut tokens: Vec<Cow<'_, str>> = Vec::new();
+    // Breadth first, so that a long list does not crowd out the tokens beside it.
+    let mut pending = std::collections::VecDeque::from([("", &root)]);
+    while let Some((key, value)) = pending.pop_front() {
+        match value {
+            Value::Array(items) => pending.extend(items.iter().map(|item| (key, item))),
+            Value::Object(fields) => {
+                tokens.extend(fields.keys().filter(|key| looks_generated(key)).map(Cow::from));
+                pending.extend(fields.iter().map(|(key, field)| (key.as_str(), field)));
+            }
+            Value::String(text) if text.len() >= MIN_PART_BYTES => {
+                tokens.extend(tokens_of_value(text).map(Cow::from));
+                if is_credential_field(key) || is_short_and_plain(text) && is_credential_header(key) {
+                    tokens.push(text.into());
+                }
+            }
+            Value::Number(number) if looks_generated(&number.to_string()) || is_credential_field(key) => {
+                tokens.push(number.to_string().into());
+            }
+            _ => {}
+        }
+    }
+    learn(tokens.iter().map(|token| &**token), own_id);
+}
+
+/// The generated words of a value, and the value itself unless it is short and plain, a sentence, a time or an address.
+fn tokens_of_value(value: &str) -> impl Iterator<Item = &str> {
+    let is_compound =
+        value.contains(char::is_whitespace) || value.contains("://") || value.starts_with(['{', '<']);
+    let is_readable = !looks_generated(value)
+        && (is_short_and_plain(value) || value.contains([':', '@', '/']) || is_host(value));
+    let whole = (!is_compound && !is_readable).then_some(value);
+    whole
+        .into_iter()
+        .chain(generated_words(value).filter(move |word| Some(*word) != whole))
+}
+
+pub(crate) fn is_empty() -> bool {
+    TOKENS.read().unwrap_or_else(PoisonError::into_inner).0.is_empty()
+}
+
+/// `bytes` with `***` for each learned token.
+pub(crate) fn mask(bytes: &[u8]) -> Cow<'_, [u8]> {
+    TOKENS.read().unwrap_or_else(PoisonError::into_inner).mask(bytes)
+}
+
+/// `text` without secrets of any kind, for quoting its first `shown_chars` characters. It may be cut somewhere after those.
+pub fn quote(text: &str, shown_chars: usize) -> Cow<'_, str> {
+    /// A block that begins in the part that is shown ends within this many characters, however it is encoded.
+    const MARGIN: usize = 8 * BLOCK_BYTES;
+    let text = crate::mask(text);
+    if is_empty() {
+        return text;
+    }
+    // Masking shortens the text, so the search widens until enough is left.
+    let needed = shown_chars.saturating_add(MARGIN);
+    let mut searched = needed;
+    loop {
+        searched = searched.saturating_mul(2);
+        let start = &text[..text.floor_char_boundary(searched)];
+        let masked = String::from_utf8_lossy(&mask(start.as_bytes())).into_owned();
+        if start.len() == text.len() || masked.chars().count() >= needed {
+            return masked.into();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::forms::encodings;
+
+    fn masked(tokens: &Tokens, text: &str) -> String {
+        String::from_utf8(tokens.mask(text.as_bytes()).into_owned()).unwrap()
+    }
+
+    #[test]
+    fn a_token_is_found_in_every_encoding() {
+        for token in [
+            "q7/Zr+4\"L<m>\u{e4}9 X&w'2K",
+            "3f2b8c1e-9d4a-4e6b-8a7c-5d1f0e9b2a34",
+        ] {
+            let mut tokens = Tokens::default();
+            tokens.insert(token, GENERATION_BLOCKS);
+            let forms = encodings(token)
+                .into_iter()
+                .filter(|(name, _)| !name.contains("base64"));
+            let within = ["a:", "al:", "ann:"].map(|user| {
+                base64::Engine::encode(
+                    &base64::engine::general_purpose::STANDARD_NO_PAD,
+                    format!("{user}{token}"),
+                )
+            });
+            for form in forms.map(|(_, form)| form).chain(within) {
+                assert_eq!(
+                    masked(&tokens, &format!("\u{e4} t={form}, 7")),
+                    "\u{e4} t=***, 7",
+                    "{form}"
+                );
+            }
+            assert_eq!(masked(&tokens, &format!("t={} ...", &token[..17])), "t=*** ...");
+        }
+    }
+
+    #[test]
+    fn endless_logins_keep_the_first_and_the_latest_tokens() {
+        let mut tokens = Tokens::default();
+        for number in 1000..2000 {
+            tokens.insert(&format!("q7Zr{number}x"), 10);
+        }
+        assert_eq!(
+            tokens
+                .0
+                .iter()
+                .map(|generation| generation.hashes.len())
+                .sum::<usize>(),
+            30
+        );
+        assert_eq!(
+            masked(&tokens, "q7Zr1000x, q7Zr1500x, q7Zr1980x"),
+            "***, q7Zr1500x, ***"
+        );
+    }
+
+    #[test]
+    fn a_quoted_login_keeps_what_is_harmless() {
+        let long: String = (0..900).map(|number| number.to_string() + "Qx").collect();
+        let shown = r#"{"a": "***", "b": ["***"], "next": "https://shop.example/in?c=***", "role": "administrator",
+            "mail": "ann.smith@example.com", "until": "2027-01-02T11:06:54Z", "user": "u-run7Qx9f2-1"}"#;
+        let tokens = [long.as_str(), "correct-horse-battery", "r3Fr9Sh2"];
+        let body = tokens
+            .iter()
+            .fold(shown.to_owned(), |body, token| body.replacen("***", token, 1));
+        learn_body(&body, "run7Qx9f2");
+        assert_eq!(quote(&body, 200), shown);
+        assert_eq!(crate::mask(&body), body);
+    }
+}
