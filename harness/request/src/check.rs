@@ -9,7 +9,6 @@ mod content;
 mod evaluate;
 mod expected;
 mod parse;
-mod patterns;
 mod placeholders;
 mod vacuity;
 mod value;

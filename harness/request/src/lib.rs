@@ -5,6 +5,11 @@
 //! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). Only `{{ now }}` and
 //! the expiry of cookies read a clock; the rest is pure.
 
+#![allow(
+    unexpected_cfgs,
+    reason = "the macro that registers a JSONPath function names a target of newer compilers"
+)]
+
 mod cell;
 mod check;
 mod command;

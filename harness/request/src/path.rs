@@ -1,14 +1,21 @@
 //! Evaluates a JSONPath (RFC 9535) on a response. A *plain* path has only keys and indices, like `$.items[0].key`, and is
 //! followed directly in the JSON text. Any other path is evaluated by the library `serde_json_path`.
 
+mod i_regexp;
+mod matching;
+mod syntax;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
+use std::fmt;
 
 use prost_reflect::{Kind, MessageDescriptor};
 use serde_json_path::{JsonPath, PathElement};
 
+pub(crate) use self::syntax::Form;
 use crate::error::suggest;
 use crate::json::Json;
+use crate::patterns::PatternError;
 use crate::response::{ResponseView, Unreadable};
 use crate::schema::Call;
 use crate::schema::any::UNDECODED;
@@ -16,62 +23,43 @@ use crate::schema::any::UNDECODED;
 /// The library's parser recurses, and its time multiplies with each level of brackets.
 const MAX_DEPTH: usize = 8;
 
-/// The bytes of a path that are not part of a quoted string.
-fn outside_strings(path: &str) -> Vec<u8> {
-    let mut bytes = path.bytes();
-    let mut open_quote = None;
-    let mut syntax = Vec::new();
-    while let Some(byte) = bytes.next() {
-        match open_quote {
-            Some(_) if byte == b'\\' => {
-                // Skips the escaped character, which may be a quote.
-                bytes.next();
-            }
-            Some(quote) if byte == quote => open_quote = None,
-            Some(_) => {}
-            None if matches!(byte, b'"' | b'\'') => open_quote = Some(byte),
-            None => syntax.push(byte),
-        }
-    }
-    syntax
+/// Why a path is refused. It is displayed with its remedy.
+#[derive(Debug)]
+pub(crate) enum PathError {
+    TooDeep,
+    Syntax(serde_json_path::ParseError),
+    /// It is invalid, and this valid path is probably what was meant.
+    Misspelled(String),
+    /// This pattern of `match` or `search` is malformed, or in another dialect.
+    NoIRegexp(String),
+    Pattern(PatternError),
 }
 
-/// How deeply brackets and parentheses are nested.
-fn nesting_depth(syntax: &[u8]) -> usize {
-    let (mut depth, mut deepest) = (0_usize, 0);
-    for byte in syntax {
-        match byte {
-            b'[' | b'(' => depth += 1,
-            b']' | b')' => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        deepest = deepest.max(depth);
-    }
-    deepest
-}
-
-/// What a path stands for. That follows from how it is written, never from how many nodes match.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
-    /// One value: the path has only names and indices (a singular query, RFC 9535, section 2.3.5.1).
-    Singular,
-    /// The list of its matches: it has a wildcard, a slice, a union or a descent.
-    List,
-    /// A list that a filter selects.
-    Filtered,
-}
-
-impl Form {
-    fn of(syntax: &[u8]) -> Self {
-        let descends = syntax.windows(2).any(|pair| pair == b"..");
-        if syntax.contains(&b'?') {
-            Self::Filtered
-        } else if descends || syntax.iter().any(|byte| b"*:,".contains(byte)) {
-            Self::List
-        } else {
-            Self::Singular
+impl fmt::Display for PathError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TooDeep => write!(f, "it is nested more than {MAX_DEPTH} levels deep"),
+            Self::Syntax(why) => write!(f, "{why}; write `'$.items[0].key'`"),
+            Self::Misspelled(path) => write!(
+                f,
+                "write `'{}'`: a path begins with `$`, and needs brackets for an index, or for a key that is more than a plain word",
+                path.replace('\'', "\\'")
+            ),
+            Self::NoIRegexp(pattern) => write!(
+                f,
+                r"`{pattern}` is no I-Regexp (RFC 9485), which has no `(?...)`, `*?` or `\b`; write `[0-9]` for `\d`, `[A-Za-z0-9_]` for `\w`, `[ \t]` for `\s`, and `[$]` for `\$`"
+            ),
+            Self::Pattern(why) => write!(f, "{why}"),
         }
     }
+}
+
+/// Has the library parse `text`, if that is within the limits.
+fn parse_query(text: &str) -> Result<JsonPath, PathError> {
+    if syntax::nesting_depth(text) > MAX_DEPTH {
+        return Err(PathError::TooDeep);
+    }
+    JsonPath::parse(&matching::with_checked_patterns(text)?).map_err(PathError::Syntax)
 }
 
 /// A parsed path.
@@ -100,18 +88,16 @@ impl PartialEq for Path {
 
 impl Path {
     /// Reads a path.
-    ///
-    /// # Errors
-    /// If it is nested too deeply, or what the library says is wrong with it.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let syntax = outside_strings(text);
-        if nesting_depth(&syntax) > MAX_DEPTH {
-            return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
-        }
-        let parsed = JsonPath::parse(text).map_err(|error| error.to_string())?;
+    pub(crate) fn parse(text: &str) -> Result<Self, PathError> {
+        let parsed = parse_query(text).map_err(|error| match syntax::corrected(text) {
+            corrected if corrected != text && parse_query(&corrected).is_ok() => {
+                PathError::Misspelled(corrected)
+            }
+            _ => error,
+        })?;
         Ok(Self {
             text: text.to_owned(),
-            form: Form::of(&syntax),
+            form: Form::of(text),
             plain_steps: parse_plain_steps(text),
             parsed,
         })
@@ -149,7 +135,9 @@ impl Path {
         // only once, which keeps the cost linear in the number of matches.
         let mut arrays: HashMap<*const u8, Vec<Json<'a>>> = HashMap::new();
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
-        let matches = self.parsed.query_located(view.tree()?);
+        let tree = view.tree()?;
+        let matches = matching::within_limits(|| self.parsed.query_located(tree))
+            .map_err(|why| Unreadable::Undecided(format!("`{}`: {why}", self.text)))?;
         if matches.is_empty() && view.is_grpc_message() && root.text().contains(UNDECODED) {
             return Err(undecoded_error());
         }
@@ -244,29 +232,6 @@ fn parse_plain_steps(text: &str) -> Option<Vec<Step>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// RFC 9535 allows only a singular query in a comparison, so the library's parser is a second opinion.
-    #[test]
-    fn the_form_of_a_path_is_that_of_the_rfc() {
-        for (text, form) in [
-            ("$", Form::Singular),
-            ("$.a[0].b", Form::Singular),
-            ("$.a[-1]", Form::Singular),
-            (r#"$['*']["a,b"]['..']['it\'s:?']"#, Form::Singular),
-            ("$.gr\u{f6}sse", Form::Singular),
-            ("$.*", Form::List),
-            ("$.a[*].b", Form::List),
-            ("$..a", Form::List),
-            ("$[0:1]", Form::List),
-            ("$[0,1]", Form::List),
-            ("$['a','b']", Form::List),
-            ("$[?@.a == 1].b", Form::Filtered),
-        ] {
-            assert_eq!(Path::parse(text).unwrap().form(), form, "{text}");
-            let is_comparable = JsonPath::parse(&format!("$[?{text} == 1]")).is_ok();
-            assert_eq!(is_comparable, form == Form::Singular, "{text}");
-        }
-    }
 
     /// Walking a plain path gives the same result as the library.
     #[test]

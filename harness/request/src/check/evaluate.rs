@@ -415,9 +415,9 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                     .map_or(Value::Missing, |json| Value::of(*json)),
             },
             Node::Count(path) => Value::integer(match (path.form(), &self.find(path)?[..]) {
-                // `$.items` counts the elements of its one match; `$.items[*]` counts its matches.
-                (Form::Singular, [one]) if one.kind() == Kind::Array => one.elements().len(),
-                (Form::Singular, [one]) if one.kind() == Kind::Null => 0,
+                // `$.items` and `$..items` count the elements of their one match; `$.items[*]` counts its matches.
+                (Form::Singular | Form::Lookup, [one]) if one.kind() == Kind::Array => one.elements().len(),
+                (Form::Singular | Form::Lookup, [one]) if one.kind() == Kind::Null => 0,
                 (_, matches) => matches.len(),
             }),
             // The bytes are encoded directly, because converting them to text would damage a binary body.

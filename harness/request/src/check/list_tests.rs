@@ -19,8 +19,76 @@ fn body(values: &[&str]) -> String {
     format!("[{}]", items.join(","))
 }
 
-/// Every way to write a list: a wildcard, a descent, a slice, a union and a filter.
-const PATHS: [&str; 5] = ["$[*].v", "$..v", "$[0:5].v", "$[0,1].v", "$[?!@.skip].v"];
+/// Every way to write a list: a wildcard, a slice, a union and a final filter.
+const PATHS: [&str; 5] = ["$[*].v", "$[*].*", "$[0:5].v", "$[0,1].v", "$[*][?!@.skip]"];
+/// Paths that seek the same values by a filter or a descent.
+const LOOKUPS: [&str; 4] = ["$..v", "$[*]..v", "$[?!@.skip].v", "$[?@.*][\"v\"]"];
+
+#[test]
+fn a_lookup_means_the_value_of_one_match_and_the_list_of_several() {
+    let conditions = [
+        "count(P) == 0",
+        "count(P) == 1",
+        "count(P) == 2",
+        "count(json(P)) == 3",
+        "json(P)",
+        "json(P) == 7",
+        "json(P) contains 7",
+        "json(P) contains 'decline'",
+        "json(P) contains id",
+        "json(P) matches 'card'",
+        "all(json(P))",
+        "all(json(P)) == '[7,8,9]'",
+        "all(json(P)) contains 7",
+        "pick(json(P)) >= 7",
+    ];
+    let values = [
+        "null",
+        "true",
+        "0",
+        "7",
+        r#""""#,
+        r#""card declined""#,
+        r#""order r-1 is paid""#,
+        "[]",
+        "[7,8,9]",
+        "[[7]]",
+        r#"["decline"]"#,
+        r#"{"decline":1}"#,
+    ];
+    for condition in conditions
+        .into_iter()
+        .flat_map(|plain| [plain.to_owned(), format!("!({plain})")])
+    {
+        for value in values {
+            for (count, equivalent) in [(0, "$[0].v"), (1, "$[0].v"), (2, "$[*].v")] {
+                let body = body(&vec![value; count]);
+                let result = |path: &str| sign(&condition.replace('P', &format!("'{path}'")), &body);
+                assert_eq!(
+                    LOOKUPS.map(result),
+                    [result(equivalent); 4],
+                    "{condition} on {body}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_word_in_the_only_text_of_a_list_is_undecided_where_it_may_be_meant() {
+    for (list, text, expected) in [
+        ("json('$[*].v')", r#""card declined""#, '?'),
+        ("json('$[*].v')", r#""not_declined""#, '-'),
+        ("json('$[0].*')", r#""card declined""#, '-'),
+        ("all(json('$[*].v'))", r#""card declined""#, '-'),
+    ] {
+        assert_eq!(
+            sign(&format!("{list} contains 'declined'"), &body(&[text])),
+            expected,
+            "{list} on {text}"
+        );
+    }
+}
 
 #[test]
 fn a_list_means_the_same_with_no_match_one_and_two() {
@@ -85,7 +153,8 @@ fn a_part_of_an_element_is_never_taken_for_the_element() {
     for (check, expected) in [
         ("json('$[*].v') contains id", ['-', '-']),
         ("all(regex('(r-[0-9]+)')) contains id", ['-', '-']),
-        ("json('$[?@.v].v') contains id", ['?', '-']),
+        ("json('$[?@.v].v') contains id", ['-', '-']),
+        ("json('$..v') contains id", ['-', '-']),
         ("json('$[0].v') contains id", ['+', '+']),
     ] {
         assert_eq!([sign(check, &one), sign(check, &two)], expected, "{check}");

@@ -240,23 +240,18 @@ fn placeholder_error(expr: &Expr<'_>, what: &str, example: &str) -> Option<Parse
 
 fn parse_path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     Path::parse(string_argument(expr, "json", "json('$.key')")?).map_err(|why| {
-        placeholder_error(expr, "a JSONPath", "json('$.items[*].id') contains item").unwrap_or_else(|| {
-            invalid(
-                expr.span,
-                "invalid JSONPath",
-                format!("{why}; write `'$.items[0].key'`"),
-            )
-        })
+        placeholder_error(expr, "a JSONPath", "json('$.items[*].id') contains item")
+            .unwrap_or_else(|| invalid(expr.span, "invalid JSONPath", why.to_string()))
     })
 }
 
 fn parse_pattern(expr: &Expr<'_>, function: &str) -> Result<regex::Regex, ParseError> {
-    super::patterns::compile(string_argument(expr, function, "'^[0-9]+$'")?).map_err(|why| {
+    crate::patterns::compile(string_argument(expr, function, "'^[0-9]+$'")?).map_err(|why| {
         placeholder_error(
             expr,
             "a regular expression",
             "all(regex('<b>(.*?)</b>')) contains row.name",
         )
-        .unwrap_or_else(|| invalid(expr.span, "invalid regular expression", why))
+        .unwrap_or_else(|| invalid(expr.span, "invalid regular expression", why.to_string()))
     })
 }

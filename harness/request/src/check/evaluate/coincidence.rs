@@ -48,7 +48,7 @@ impl Context<'_, '_, '_> {
     }
 }
 
-fn varies_by_request(node: &Node<Bound>) -> bool {
+pub(super) fn varies_by_request(node: &Node<Bound>) -> bool {
     node.any(&mut |node| matches!(node, Node::Name { name, .. } if !matches!(name, Bound::Text(_))))
 }
 
@@ -58,9 +58,15 @@ fn is_ambiguous_part(text: &str, part: &str) -> bool {
     if part.len() < DISTINCTIVE_DIGITS && part.chars().all(is_digit) {
         return true;
     }
-    text.match_indices(part).all(|(start, _)| {
-        (part.starts_with(is_digit) && text[..start].ends_with(is_digit))
-            || (part.ends_with(is_digit) && text[start + part.len()..].starts_with(is_digit))
+    !occurs_apart(text, part, is_digit)
+}
+
+/// Whether `part` occurs in `text` without splitting a run of the characters that `is_joined` accepts.
+pub(super) fn occurs_apart(text: &str, part: &str, is_joined: impl Fn(char) -> bool + Copy) -> bool {
+    text.match_indices(part).any(|(start, _)| {
+        let continues_before = part.starts_with(is_joined) && text[..start].ends_with(is_joined);
+        let continues_after = part.ends_with(is_joined) && text[start + part.len()..].starts_with(is_joined);
+        !continues_before && !continues_after
     })
 }
 

@@ -8,6 +8,7 @@ use crate::check::{Function, Node};
 use crate::decode::{html_decode, url_decode};
 use crate::generated::Random;
 use crate::json::{Json, Kind};
+use crate::path::Form;
 use crate::response::Unreadable;
 use crate::scope::Bound;
 
@@ -85,7 +86,11 @@ impl<'a> Context<'a, '_, '_> {
     /// All matches of a pattern or a path, or the elements of a list.
     pub(super) fn elements(&self, node: &'a Node<Bound>) -> Result<Vec<Value<'a>>, Unreadable> {
         if let Some(elements) = self.list(node)? {
-            return Ok(elements);
+            let is_lookup = matches!(node, Node::Json(path) if path.form() == Form::Lookup);
+            return Ok(match &elements[..] {
+                [only] if is_lookup => elements_of(only.clone()),
+                _ => elements,
+            });
         }
         if let Node::Regex(pattern) = node {
             let body = crate::decode::lossy(self.response.content()?);
@@ -98,13 +103,19 @@ impl<'a> Context<'a, '_, '_> {
             Some(json) => Value::of(json),
             None => self.value(node)?,
         };
-        let elements = match value {
-            Value::Json(list) if list.kind() == Kind::Array => list.elements(),
-            Value::Missing | Value::Null => Vec::new(),
-            Value::Cell(text) if text.is_empty() => Vec::new(),
-            scalar => return Ok(vec![scalar]),
-        };
-        Ok(elements.into_iter().map(Value::of).collect())
+        Ok(elements_of(value))
+    }
+}
+
+/// The elements of an array. Any other value that is there is its own only element.
+fn elements_of(value: Value<'_>) -> Vec<Value<'_>> {
+    match value {
+        Value::Json(list) if list.kind() == Kind::Array => {
+            list.elements().into_iter().map(Value::of).collect()
+        }
+        Value::Missing | Value::Null => Vec::new(),
+        Value::Cell(text) if text.is_empty() => Vec::new(),
+        scalar => vec![scalar],
     }
 }
 

@@ -1,12 +1,13 @@
 //! Evaluates conditions on lists, such as `json('$.items[*].id') contains id`.
 //!
-//! Whether an expression is a list depends on how it is written, not on how many values it matches in a response.
+//! Whether an expression is a list depends on how it is written; see [`Form`].
 //! A [`Truth`] is `Ok(None)` if the condition holds, `Ok(Some(_))` if it fails, and `Err(_)` if that cannot be decided.
 
+use super::coincidence::{occurs_apart, varies_by_request};
 use super::{Context, Failure, Truth, display_name};
 use crate::check::value::Value;
 use crate::check::{Function, Node};
-use crate::path::Form;
+use crate::path::{Form, Path};
 use crate::response::Unreadable;
 use crate::scope::Bound;
 
@@ -61,17 +62,11 @@ impl<'a> Context<'a, '_, '_> {
             }
         }
 
-        // A filter is also the way to single out one item, whose text the user may have meant to search.
         if let (Node::Json(path), [only @ Value::Text(_)]) = (list, elements)
-            && path.form() == Form::Filtered
             && only.contains(&wanted)?
+            && self.counts_as_contained(path, only, wanted_node, &wanted)?
         {
-            return Err(Unreadable::Undecided(format!(
-                "{} is {}, which has {} only as a part; write `matches` to search a text, or `==` to compare it",
-                display_name(list),
-                only.shown(),
-                wanted.shown()
-            )));
+            return Ok(None);
         }
 
         let are_all_absent = elements.iter().all(Value::is_absent);
@@ -89,5 +84,37 @@ impl<'a> Context<'a, '_, '_> {
             ),
             gone: are_all_absent && !wanted.is_absent(),
         }))
+    }
+
+    /// Whether `contains` holds, given that `wanted` is a part of the text that is the `only` match of `path`.
+    fn counts_as_contained(
+        &self,
+        path: &Path,
+        only: &Value<'_>,
+        wanted_node: &Node<Bound>,
+        wanted: &Value<'_>,
+    ) -> Result<bool, Unreadable> {
+        let (text, part) = (only.text(), wanted.text());
+        let is_phrase_in_prose = || text.contains(' ') && occurs_apart(&text, &part, char::is_alphanumeric);
+        match path.form() {
+            // `$..id` may also be a list of which one item is left, and `r-10` there does not show that `r-1` was kept.
+            Form::Lookup | Form::Filtered if varies_by_request(wanted_node) => {
+                let is_joined = |c: char| c.is_ascii_digit() || (self.is_listing && c.is_alphabetic());
+                let is_found = occurs_apart(&text, &part, is_joined);
+                if is_found {
+                    self.require_unambiguous_match(only, wanted_node, wanted)?;
+                }
+                Ok(is_found)
+            }
+            Form::Singular | Form::Lookup | Form::Filtered => Ok(true),
+            // `$.errors[*].message` is meant to find `declined` in `card declined`, but `$.items[*].name` not `apple` in `apple pie`.
+            Form::Fields if !self.is_listing && is_phrase_in_prose() => Err(Unreadable::Undecided(format!(
+                "`{}` is {}, which has {} only as a part; write `matches` to search a text, or `all(...) contains` for whole values",
+                path.text(),
+                only.shown(),
+                wanted.shown()
+            ))),
+            Form::Fields | Form::Items => Ok(false),
+        }
     }
 }
