@@ -83,7 +83,8 @@ fn an_expired_login_is_renewed_and_its_step_repeated() {
         says(&done.expect_of_run(0), "without 2 expired sessions");
         let counts = ["/enter", "/account"]
             .map(|path| targets(&server, "/").iter().filter(|own| *own == path).count());
-        assert_eq!(counts, [3, 13], "{denial:?} {steps}");
+        let probes = if denial == DENIALS[0] { 1 + 1 } else { 3 + 2 };
+        assert_eq!(counts, [3, 11 + probes], "{denial:?} {steps}");
     });
 }
 
@@ -126,7 +127,7 @@ fn a_step_that_is_always_forbidden_costs_one_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(1);
     assert_eq!(
         ["/enter", "/admin"].map(|path| targets(&server, path).len()),
-        [2, 7]
+        [2, 9]
     );
 }
 
@@ -147,9 +148,57 @@ fn a_step_may_be_meant_to_end_at_the_sign_in_page() {
 }
 
 #[test]
+fn a_check_of_the_body_outranks_the_url_of_the_page() {
+    let (orders, form) = (
+        "check = \"body contains 'orders'\"",
+        "check = \"body contains 'sign in'\"",
+    );
+    // The login, whether it works, the request, its check, and the exit code.
+    let cases = [
+        (LOGIN, true, "/me", orders, 0),
+        (LOGIN, false, "/me", orders, 1),
+        (LOGIN, true, "/me", "", 3),
+        (LOGIN, true, "/admin", form, 0),
+        ("", true, "/admin", form, 0),
+        ("", true, "/admin", orders, 1),
+    ];
+    in_turns(cases, |(login, works, path, check, exit)| {
+        let server = MockServer::on("127.0.0.1:0", move |request| match parts(request) {
+            ("POST", ..) => response("200 OK", "Set-Cookie: session=1\r\n", b""),
+            (_, "/me", _) => response("302 Found", "Location: /enter\r\n", b""),
+            (_, "/admin", _) => response("302 Found", "Location: /login\r\n", b""),
+            (_, "/enter", _) if works && request.contains("session=1") => reply(200, "your orders"),
+            _ => reply(200, "please sign in"),
+        });
+        let load = format!("iterations = 4\n{login}\nrequest = '{path}'\n{check}");
+        let sandbox = Sandbox::new();
+        run(&sandbox, &server, &load, UNHURRIED).expect_of_run(exit);
+        sandbox.tally(&["check", "latest"]).expect(exit);
+    });
+}
+
+#[test]
+fn arrivals_use_every_account_and_name_the_key_that_reuses_users() {
+    let cases = [
+        ("", true, true),
+        ("reuse_users = false", true, false),
+        ("reuse_users = true", false, false),
+    ];
+    in_turns(cases, |(key, uses_all, names_key)| {
+        let (sandbox, server) = (Sandbox::new(), shop(DENIALS[0], 100));
+        sandbox.write("accounts.csv", "name\na\nb\nc\nd\ne\nf\ng\nh\n");
+        let load = format!(
+            "rate = '5/s'\niterations = 8\ndata = 'accounts.csv'\n{key}\n{LOGIN}\nrequest = '/{{{{ row.name }}}}'"
+        );
+        let done = run(&sandbox, &server, &load, UNHURRIED).expect_of_run(0);
+        assert_eq!(targets(&server, "/enter").len() == 8, uses_all, "{key}");
+        assert_eq!(done.out.contains("reuse_users"), names_key, "{}", done.out);
+    });
+}
+
+#[test]
 fn no_check_that_another_page_could_pass_makes_the_sign_in_page_a_success() {
     let steps = [
-        "request = '/account', check = \"body contains 'Shop'\"",
         "request = '/account', check = \"header('content-length')\"",
         "request = 'POST /account', redirects = 0, check = 'status == 302'",
     ];

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::flow::{UNHURRIED, says};
 use super::mock_server::MockServer;
-use super::program::Sandbox;
+use super::program::{Sandbox, in_turns};
 use super::scenarios::{parts, reply, run, targets};
 
 /// Whether `text` has the number of a rehearsal's request. The two numbers above those belong to the negative controls.
@@ -281,4 +281,53 @@ fn the_first_page_of_a_category_or_of_a_new_account_shows_no_loss() {
         let rest = format!("users = 1\niterations = 6\n{source}\n{steps}{check}");
         run(&Sandbox::new(), &server, &rest, UNHURRIED).expect(exit);
     }
+}
+
+/// The store clamps its numbers to 16 bits, which is enough for the load. Its broken twin forgets the load's second item.
+#[test]
+fn the_size_of_a_rehearsed_number_changes_no_verdict() {
+    let put = "request = 'PUT /{{ id }}', body = '{{ value }}'";
+    let create = |value| format!("{{ set.value = '{value}', {put}, effect = 'write' }}");
+    let update = |effect| {
+        format!(
+            "steps = [{}, {{ set.value = '{{{{ n }}}}', {put}{effect} }}]",
+            create("999")
+        )
+    };
+    let loads = [
+        (
+            "request = 'PUT /{{ id }}'\nbody = '{{ n }}'".to_owned(),
+            "body == n",
+        ),
+        (
+            format!("steps = [{}]", create("{{ iteration }}")),
+            "body == value",
+        ),
+        (update(", effect = 'write'"), "body == value"),
+        (update(""), "body == value"),
+    ];
+    let cases = loads.iter().flat_map(|load| [(load, false), (load, true)]);
+    in_turns(cases, |((load, that), is_lossy)| {
+        let items = Mutex::new(BTreeMap::new());
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let ((method, path, body), mut items) = (parts(request), items.lock().unwrap());
+            if method == "PUT" {
+                items.insert(path.to_owned(), body.parse().unwrap_or(u16::MAX));
+                return reply(200, "");
+            }
+            let second = items.keys().filter(|key| !is_rehearsed(key)).nth(1);
+            let is_lost = is_lossy && second.is_some_and(|key| key == path);
+            match items.get(path) {
+                Some(number) if !is_lost => reply(200, &number.to_string()),
+                _ => reply(404, ""),
+            }
+        });
+        let rest = format!("iterations = 4\n{load}{}", check("id", that));
+        let done = run(&Sandbox::new(), &server, &rest, UNHURRIED);
+        if is_lossy {
+            done.expect(4);
+        } else {
+            done.expect_of_run(0);
+        }
+    });
 }

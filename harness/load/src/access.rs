@@ -55,6 +55,8 @@ pub(crate) struct Access {
     was_forbidden: AtomicBool,
     /// It has been denied, and then served with the same login.
     denies_valid_logins: AtomicBool,
+    /// Alternates; see [`Self::probes_for`].
+    has_probed_longer: AtomicBool,
 }
 
 impl Access {
@@ -102,6 +104,20 @@ impl Access {
 
     pub(crate) fn denies_valid_logins(&self) -> bool {
         self.denies_valid_logins.load(Ordering::Relaxed)
+    }
+
+    /// How often a request must be denied again with the same login, before `denial` is put down to an expiry.
+    ///
+    /// A 401 says itself that the login is the cause. For any other denial that is a guess, and a burst of errors that ends with the
+    /// last probe would seem to confirm it. The number alternates, so that bursts of no length do so every time.
+    pub(crate) fn probes_for(&self, denial: &Completion) -> u8 {
+        if denial.status.is_some_and(Status::is_unauthenticated) {
+            1
+        } else if self.has_probed_longer.fetch_not(Ordering::Relaxed) {
+            2
+        } else {
+            3
+        }
     }
 
     /// Whether an expired login may explain `done`. It does not explain a 403 if the step has never been served, and was

@@ -199,11 +199,22 @@ fn with_response(
     let confirms_effect = !is_error && (!is_redirect || is_expected);
     let examine = |took| examine(load, response, request, took, values, confirms_effect);
     let took = Duration::from_nanos(sent.response_ns());
-    let intent = || SignIn::intent(load, request, is_expected, || examine(took).is_ok());
-    let sign_in = SignIn::of(loads, request, response).map(|sign_in| (sign_in, intent()));
+    let sign_in = SignIn::of(loads, request, response).map(|sign_in| {
+        let intent = sign_in.intent(load, request, is_expected, || examine(took).is_ok());
+        (sign_in, intent)
+    });
     if let Some((sign_in, Intent::TurnedAway)) = &sign_in {
         sign_in.fail(load, request, &mut done);
         done.checks = vec![None; load.checks.len()];
+        // A failed check counts on whatever page, unless the login turns out to have expired.
+        if !is_error
+            && let Err(objection) = examine(took)
+            && let Objection::Check { name, .. } = &objection
+            && load.checks.iter().any(|(known, _)| known == name)
+        {
+            done.failed_check = Some(name.clone());
+            done.checks = judge_each_check(load, response, request, sent, values, &objection);
+        }
         return (done, String::new());
     }
 

@@ -168,7 +168,9 @@ impl Behavior for ScenarioUsers<'_> {
         let renewal = &self.users[turn.user as usize].iteration.renewal;
         if renewal.is_probing(turn.lane) {
             // The request was denied and is sent again. Its record waits for that result.
-            self.denials.hold(turn, completed);
+            if let Some(probe) = self.denials.hold(turn, completed) {
+                record(probe);
+            }
             return;
         }
         if let Some(denial) = self.denials.settle(turn, &mut completed) {

@@ -16,6 +16,9 @@ pub(crate) struct SignIn {
     page: String,
     /// Whether the request's own response led there, and not a later redirect.
     is_direct: bool,
+    /// Whether the page is known only as the path that a login is posted to. Such a page, like `/account`, may show its form to
+    /// visitors, and its content to users.
+    may_serve_users: bool,
 }
 
 /// Whether a request should have ended at the sign-in page.
@@ -58,12 +61,14 @@ impl SignIn {
                 without_query(redirect_urls[sign_in_index]).trim_end_matches('/'),
             ),
             is_direct: is_sign_in_page(&redirect_urls[0]),
+            may_serve_users: !redirect_urls.iter().any(|url| is_sign_in_url(url)),
         })
     }
 
     /// Whether the experiment expects `request` to end at the sign-in page. `expects_status` says that a check expects the
     /// response's status, and `passes_checks` evaluates all checks on the response.
     pub(crate) fn intent(
+        &self,
         load: &BoundLoad,
         request: &PreparedRequest,
         expects_status: bool,
@@ -78,26 +83,34 @@ impl SignIn {
 
         let any_check = |about: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| about(check));
         let checks_content = any_check(BoundCheck::asks_content);
+        // The user has said what the right page contains, which outranks a guess from its URL.
+        let checks_page = any_check(|check| check.asks_content() && check.asks_body());
+        let may_be_served = self.may_serve_users && !feeds_checker;
         // A write such as a registration may rightly end at the sign-in page; reading it back then confirms it.
-        let intent = if any_check(BoundCheck::asks_destination) || (feeds_checker && checks_content) {
-            Intent::Meant
-        } else if feeds_checker || access.should_be_signed_in() {
-            // A checker needs the real response, and a user who is signed in has no reason to be sent there.
-            Intent::TurnedAway
-        } else if access.has_captures
-            || (expects_status && request.purpose == Purpose::Read)
-            || (checks_content && access.follows_sign_out)
-        {
-            // The step takes values from the page, expects this status for a read, or verifies a sign-out.
-            Intent::Meant
-        } else if checks_content || expects_status {
-            Intent::Unclear
-        } else {
-            Intent::TurnedAway
-        };
+        let intent =
+            if checks_page || any_check(BoundCheck::asks_destination) || (feeds_checker && checks_content) {
+                Intent::Meant
+            } else if may_be_served && access.should_be_signed_in() {
+                Intent::Unclear
+            } else if feeds_checker || access.should_be_signed_in() {
+                // A checker needs the real response, and a user who is signed in has no reason to be sent there.
+                Intent::TurnedAway
+            } else if access.has_captures
+                || (expects_status && request.purpose == Purpose::Read)
+                || (checks_content && access.follows_sign_out)
+            {
+                // The step takes values from the page, expects this status for a read, or verifies a sign-out.
+                Intent::Meant
+            } else if checks_content || expects_status {
+                Intent::Unclear
+            } else {
+                Intent::TurnedAway
+            };
 
-        // A step that has succeeded without the sign-in page before is not meant to end there.
-        if intent != Intent::TurnedAway && !access.was_served() && passes_checks() {
+        // A step that has succeeded without the sign-in page before is not meant to end there, although a word that it checks
+        // may be on every page.
+        let belongs_elsewhere = access.was_served() && !(may_be_served && checks_page);
+        if intent != Intent::TurnedAway && !belongs_elsewhere && passes_checks() {
             intent
         } else {
             Intent::TurnedAway
@@ -106,7 +119,7 @@ impl SignIn {
 
     pub(crate) fn reason_with_remedy(&self) -> String {
         format!(
-            "{}; if it should be, check `response.url` or `header('location')`",
+            "{}; if it should be, check its `body`, `response.url` or `header('location')`",
             self.reason()
         )
     }

@@ -115,7 +115,8 @@ struct Users<'a> {
     due_queue: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, the longest idle first.
     idle: VecDeque<u32>,
-    /// How many users an open loop has before any is used again: one for each row that its login takes.
+    /// How many users an open loop has before any is used again: one for each row that its login takes, unless it has
+    /// `reuse_users`.
     users_before_reuse: usize,
     /// The user whose connections are to be closed.
     departed: Option<u32>,
@@ -184,7 +185,11 @@ impl<'a> Users<'a> {
             partial: BTreeMap::new(),
             due_queue: BinaryHeap::new(),
             idle: VecDeque::new(),
-            users_before_reuse: if bound.has_login() {
+            users_before_reuse: if bound
+                .scenario
+                .as_ref()
+                .is_some_and(|scenario| scenario.spec.uses_every_account())
+            {
                 requests
                     .share
                     .len(bound.rows.count() as u64)
@@ -585,6 +590,11 @@ impl Script for Users<'_> {
         match next {
             Next::AwaitOtherLanes => {}
             Next::ParallelStep => self.due_queue.push(Reverse((due_without_pause, id))),
+            Next::Resend(pause) => {
+                // Most of what is left of the drain is kept for the rest of the iteration.
+                let pause = nanos(pause).min(self.drain_end.saturating_sub(due_without_pause) / 4);
+                self.due_queue.push(Reverse((due_without_pause + pause, id)));
+            }
             Next::Step(think) | Next::End(think) => {
                 let due = match self.draw_pause(user, think) {
                     0 => due_without_pause,

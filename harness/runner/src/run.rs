@@ -15,6 +15,7 @@ mod interference;
 mod interrupt;
 mod killed;
 mod launcher;
+mod many_logins;
 mod nagle;
 mod recheck;
 mod repeat;

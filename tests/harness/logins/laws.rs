@@ -139,3 +139,34 @@ fn only_a_login_that_has_expired_excuses_a_denial() {
         },
     );
 }
+
+/// Each login gets a new session, and none expires. The service denies `length` requests in a row, after every two that it serves.
+#[test]
+fn bursts_of_no_length_pass_for_expired_logins() {
+    let cases = (2..=5).flat_map(|length| {
+        [
+            (length, DENIALS[1], "check = 'status == 200'"),
+            (length, DENIALS[2], ""),
+        ]
+    });
+    in_turns(cases, |(length, denial, check)| {
+        let requests = Mutex::new(0);
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let mut requests = requests.lock().unwrap();
+            if !parts(request).1.starts_with("/account/") {
+                return response(
+                    "200 OK",
+                    &format!("Set-Cookie: session={requests}; Path=/\r\n"),
+                    b"",
+                );
+            }
+            *requests += 1;
+            match *requests % (length + 2) {
+                1 | 2 => reply(200, ""),
+                _ => response(denial.0, denial.1, b""),
+            }
+        });
+        let load = format!("iterations = 12\n{LOGIN}\n{ALONE}\n{check}");
+        run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(1);
+    });
+}

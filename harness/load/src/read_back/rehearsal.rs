@@ -91,6 +91,10 @@ impl Reader<'_> {
             } else {
                 false
             };
+            rehearsal
+                .witnesses
+                .iter_mut()
+                .for_each(Witness::forget_if_misled_by_numbers);
             if has_tried_all_writes && !has_old_items && !self.cx.is_cancelled() {
                 doubt = rehearsal.witnesses.iter().find_map(Witness::never_held);
             }

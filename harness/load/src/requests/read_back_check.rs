@@ -61,6 +61,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
     pub(crate) needs_captured_value: bool,
+    /// Whether its request or its condition has `n`.
+    pub(crate) uses_number: bool,
     /// Whether it looks at more than the status.
     pub(crate) reads_beyond_status: bool,
     /// Whether it says anything about what the item contains.
@@ -159,6 +161,7 @@ impl ReadBackCheck {
             is_same_for_all_writes,
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
             needs_captured_value: request_placeholders.contains(&Name::Captured),
+            uses_number: all_placeholders.contains(&Name::Number),
             compares_content: count.is_some() || check.that.compares_content(),
             reads_beyond_status: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),

@@ -1,9 +1,10 @@
-//! Holds the record of a denial back until its probe shows whether the login had expired.
+//! Holds the record of a denial back until its probes show whether the login had expired.
 //!
-//! A *denial* is a response that may mean an expired login, such as a 401. Its *probe* is the same request, sent again
+//! A *denial* is a response that may mean an expired login, such as a 401. A *probe* is the same request, sent again
 //! with the same login.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use tally_history::{Completion, Outcome};
 
@@ -26,8 +27,18 @@ pub(super) fn is_served(done: &Completion) -> bool {
 pub(super) struct HeldDenials(BTreeMap<(u32, usize), Completed>);
 
 impl HeldDenials {
-    pub(super) fn hold(&mut self, turn: Turn, denial: Completed) {
-        self.0.insert((turn.user, turn.lane), denial);
+    /// Holds the first denial of a request. A later one is that of a probe, and is returned to be recorded as such.
+    pub(super) fn hold(&mut self, turn: Turn, denial: Completed) -> Option<Completed> {
+        match self.0.entry((turn.user, turn.lane)) {
+            Entry::Vacant(place) => {
+                place.insert(denial);
+                None
+            }
+            Entry::Occupied(_) => Some(Completed {
+                is_denied_probe: true,
+                ..denial
+            }),
+        }
     }
 
     /// If the request of `turn` was a probe, returns the denial that was held for it, updated with what the probe

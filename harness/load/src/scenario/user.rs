@@ -25,6 +25,8 @@ use crate::users::{LANES, Next, Start, Turn};
 pub(super) struct User {
     pub(super) session: Session,
     is_logged_in: bool,
+    /// How long the requests of its latest login took together.
+    login_duration: Duration,
     /// A step that was denied (as with a 401) and was not safe to resend, with the cookies that it was sent with. Its
     /// next response shows whether the login has expired.
     doubted_step: Option<(usize, Jars)>,
@@ -84,6 +86,7 @@ impl User {
         Self {
             session: steps.new_session(),
             is_logged_in: false,
+            login_duration: Duration::ZERO,
             doubted_step: None,
             iterations: 0,
             first_turn,
@@ -133,6 +136,7 @@ impl User {
     fn log_in(&mut self, steps: Steps<'_>) {
         steps.act_as_user(&mut self.session, self.first_turn.global_user);
         self.doubted_step = None;
+        self.login_duration = Duration::ZERO;
         self.iteration.renewal.note_login();
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login_start, self.session.draw));
     }
@@ -201,8 +205,11 @@ impl User {
     ) -> Next {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
+        if self.iteration.login.is_some() {
+            self.login_duration += Duration::from_nanos(exchange.sent.response_ns());
+        }
         let repeats = match self.react_to_denial(steps, lane, done) {
-            Reaction::Probe => return Next::ParallelStep,
+            Reaction::Probe(pause) => return Next::Resend(pause),
             Reaction::Repeat => true,
             Reaction::Accept => false,
         };

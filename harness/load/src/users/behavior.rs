@@ -50,6 +50,8 @@ pub(crate) enum Next {
     End(Option<Think>),
     /// The same lane takes another of the parallel requests.
     ParallelStep,
+    /// The same lane sends its request again, after this pause.
+    Resend(std::time::Duration),
     /// Other lanes are still busy.
     AwaitOtherLanes,
 }

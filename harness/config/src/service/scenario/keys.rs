@@ -38,6 +38,8 @@ keys! {
         login: Option<Steps>;
         /// Whether a user logs in again after a 401, a 403 or a redirect to the sign-in page, and repeats that request.
         relogin: bool, default true;
+        /// At a rate, with `login`: whether an arrival takes an idle user even while rows of `data` are unused, so that few users log in. Default: `false`.
+        reuse_users: Option<bool>;
         /// One step or a list, taken once before the load and not measured. All users get its variables.
         setup: Option<Steps>;
         /// One step or a list, taken once after the read-back, with the variables and cookies of `setup`.

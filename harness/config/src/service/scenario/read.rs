@@ -78,6 +78,7 @@ pub(crate) fn read(
             headers: content.headers.clone(),
             clear_cookies: keys.clear_cookies,
             logs_in_once: !keys.relogin,
+            reuse_users: keys.reuse_users,
             declares_id: declares_id(load),
             ..Scenario::default()
         },

@@ -93,6 +93,8 @@ pub(super) struct Witness<'a> {
     same_value_steps: BTreeSet<usize>,
     /// Describes a write and the read that missed it. Reported if the check never holds.
     evidence: Option<String>,
+    /// The steps that sent a number of the rehearsal, and whose write the check then missed.
+    missed_with_number: BTreeSet<usize>,
 }
 
 const fn is_absent(found: Found) -> bool {
@@ -116,6 +118,7 @@ impl<'a> Witness<'a> {
             confirmed_steps: BTreeSet::new(),
             same_value_steps: BTreeSet::new(),
             evidence: None,
+            missed_with_number: BTreeSet::new(),
         }
     }
 
@@ -139,6 +142,36 @@ impl<'a> Witness<'a> {
             return None;
         }
         Some(Doubt::new(self.evidence.clone()?, NEVER_HELD_REMEDY))
+    }
+
+    /// Forgets all that it has seen, if the numbers of the rehearsal may be why a write never appeared. They are far above those of
+    /// the load, and a correct service may round or clamp them. The load's own items then show whether the check works.
+    pub(super) fn forget_if_misled_by_numbers(&mut self) {
+        if !self.missed_with_number.is_subset(&self.confirmed_steps) {
+            let fails_for_old_item = self.observed.fails_for_old_item;
+            *self = Self::new(self.check);
+            self.observed.fails_for_old_item = fails_for_old_item;
+        }
+    }
+
+    /// Whether `action` is meant to write, and `n` or a counter may be a part of what it wrote.
+    fn writes_number(&self, item: &Item<'_>, action: &Action) -> bool {
+        let (load, session) = (item.load(), &action.values.session);
+        let writes = match action.declared_effect {
+            Some(effect) => effect == Effect::Write,
+            None => load
+                .scenario
+                .as_ref()
+                .is_some_and(|scenario| scenario.steps[action.step].sets_compared_variable),
+        };
+        // An id has the number too, but as a part of a name.
+        let number = item.position.n.to_string();
+        let mut beside_ids = session
+            .variables
+            .iter()
+            .flat_map(|value| value.text().split(&session.id));
+        writes
+            && (load.sends_numbers || self.check.uses_number || beside_ids.any(|text| text.contains(&number)))
     }
 
     /// Accepts the misses after steps that promise no write, if they began in the state that is expected.
@@ -262,6 +295,9 @@ impl<'a> Witness<'a> {
         // One reply is judged twice: with the values from before the request, and with those after it.
         let found_with_old = self.judge(item, &reply, &old_values);
         let found_with_new = self.judge(item, &reply, &action.values);
+        if is_absent(found_with_new) && self.writes_number(item, &action) {
+            self.missed_with_number.insert(action.step);
+        }
         let is_write = match action.declared_effect {
             Some(effect) => effect == Effect::Write,
             None => found_with_new == Found::Kept && self.item_view.state != Some(Found::Kept),

@@ -1,9 +1,11 @@
 //! Renews a login that has expired.
 //!
 //! A *denial*, such as a 401, may be an expired login or an error of the service. To tell them apart, the user first
-//! sends a *probe*: the same request with the same login. Only if that is denied too does the user log in and repeat
-//! the step. The denial is then *excused*: marked as an expiry instead of a failed check. A *lane* carries one of the
-//! parallel requests of a user.
+//! sends *probes*: the same request with the same login. Only if neither trying again nor waiting helps does the user log
+//! in and repeat the step. The denial is then *excused*: marked as an expiry instead of a failed check. A *lane* carries
+//! one of the parallel requests of a user.
+
+use std::time::Duration;
 
 use tally_history::{Completion, Outcome, Status};
 
@@ -13,12 +15,15 @@ use crate::scenario::denials::{attribute_to_expired_login, is_served};
 use crate::scenario::step::Steps;
 use crate::users::LANES;
 
+/// Limits the load that is lost to probes after a slow login.
+const MAX_PROBE_PAUSE: Duration = Duration::from_secs(1);
+
 /// What a user does with a response.
 pub(super) enum Reaction {
     /// The step has ended with this response.
     Accept,
-    /// The request is sent again with the same login.
-    Probe,
+    /// The request is sent again with the same login, after this pause.
+    Probe(Duration),
     /// The step is repeated after a new login.
     Repeat,
 }
@@ -30,6 +35,8 @@ pub(in crate::scenario) struct Renewal {
     sent_cookies: [Jars; LANES],
     /// By lane: the step that it probes.
     probed_steps: [Option<u16>; LANES],
+    /// By lane: how many probes may follow the current one.
+    probes_left: [u8; LANES],
     /// The steps to repeat after the new login.
     steps_to_repeat: Vec<usize>,
     /// The step that is being repeated.
@@ -135,8 +142,14 @@ impl User {
         // `Fail` means that the request certainly had no effect, so it is safe to resend.
         if done.outcome == Outcome::Fail && !was_repeated {
             if !was_probe {
+                renewal.probes_left[lane] = access.probes_for(done);
+            }
+            if renewal.probes_left[lane] > 0 {
+                renewal.probes_left[lane] -= 1;
                 renewal.probed_steps[lane] = Some(step as u16);
-                return Reaction::Probe;
+                // Errors that pass in the time that a login takes would otherwise seem to be cured by it.
+                let pause = self.login_duration.min(MAX_PROBE_PAUSE);
+                return Reaction::Probe(if was_probe { pause } else { Duration::ZERO });
             }
             attribute_to_expired_login(done);
             renewal.steps_to_repeat.push(step);

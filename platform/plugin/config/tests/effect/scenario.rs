@@ -84,6 +84,11 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
             "request = '/', login.request = '/', relogin = #",
             ["true", "false"],
         ),
+        (
+            "reuse_users",
+            "request = '/', login.request = '/', reuse_users = #",
+            ["true", "false"],
+        ),
         ("connect", "request = '/', connect = '#'", ["shared", "per-user"]),
         (
             "clear_cookies",
