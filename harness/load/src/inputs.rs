@@ -303,8 +303,11 @@ fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Resu
         let is_same = |url: Url| url.authority().eq_ignore_ascii_case(authority);
         !target.host.is_empty() && !Url::parse(&target.host).is_ok_and(is_same)
     };
+    let mut first_of_each_host = targets
+        .chunk_by(|one, next| one.host == next.host)
+        .map(|same| &same[0]);
     if let Some(authority) = authority
-        && let Some(other) = targets.iter().find(|target| is_elsewhere(target, authority))
+        && let Some(other) = first_of_each_host.find(|target| is_elsewhere(target, authority))
     {
         return Err(TrialError::input(
             format!(
@@ -315,5 +318,6 @@ fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Resu
             "a load goes to one service: give each service its own file",
         ));
     }
+    drop(text);
     Ok(targets.into_iter().map(|target| target.request).collect())
 }

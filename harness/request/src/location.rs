@@ -34,8 +34,8 @@ pub(crate) fn split_origin(url: &str) -> (String, String) {
         .map_or(url.len(), |at| host_start + at);
     let authority = &url[host_start..origin_end];
     let (host, port) = authority.split_at(authority.find(':').unwrap_or(authority.len()));
-    let origin = match Host::parse(host) {
-        Ok(punycode) if !host.is_ascii() => format!("{}{punycode}{port}", &url[..host_start]),
+    let origin = match (!host.is_ascii()).then(|| Host::parse(host)) {
+        Some(Ok(punycode)) => format!("{}{punycode}{port}", &url[..host_start]),
         _ => url[..origin_end].to_owned(),
     };
     let slash = if url[origin_end..].starts_with('/') {

@@ -40,15 +40,16 @@ pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String
     let is_request = |line: &&str| {
         has_content(line) && !line.trim_start().starts_with('@') && parse_header(line.trim()).is_none()
     };
-    if text.lines().filter(is_request).nth(MAX_TARGETS).is_some() {
+    let count = text.lines().filter(is_request).take(MAX_TARGETS + 1).count();
+    if count > MAX_TARGETS {
         return Err(format!(
             "it has more than {MAX_TARGETS} requests; use a part of them, since they are sent in rotation"
         ));
     }
     let targets = if is_json {
-        parse_json_lines(text)
+        parse_json_lines(text, count)
     } else {
-        parse_blocks(text, read)
+        parse_blocks(text, count, read)
     }?;
     if targets.is_empty() {
         return Err("there is no request in it".to_owned());
@@ -61,8 +62,8 @@ fn has_content(line: &str) -> bool {
     !line.trim().is_empty() && !line.trim_start().starts_with('#')
 }
 
-fn parse_blocks(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
-    let mut targets: Vec<Target> = Vec::new();
+fn parse_blocks(text: &str, count: usize, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
+    let mut targets: Vec<Target> = Vec::with_capacity(count);
     let mut bodies: HashMap<&str, Body> = HashMap::new();
     let mut bodies_bytes = 0;
     // Whether lines may still belong to the last request.
@@ -166,11 +167,13 @@ fn target(line: usize, method: &str, url: &str) -> Option<Target> {
     })
 }
 
-fn parse_json_lines(text: &str) -> Result<Vec<Target>, String> {
+fn parse_json_lines(text: &str, count: usize) -> Result<Vec<Target>, String> {
     let lines = text.lines().zip(1..).filter(|(line, _)| has_content(line));
-    lines
-        .map(|(line, number)| parse_json_target(line, number).map_err(|why| format!("line {number}: {why}")))
-        .collect()
+    let mut targets = Vec::with_capacity(count);
+    for (line, number) in lines {
+        targets.push(parse_json_target(line, number).map_err(|why| format!("line {number}: {why}"))?);
+    }
+    Ok(targets)
 }
 
 fn parse_json_target(line: &str, line_number: usize) -> Result<Target, String> {

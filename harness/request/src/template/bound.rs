@@ -34,7 +34,12 @@ impl Template {
                 Part::Literal(text) if within == Within::Url => {
                     // A fragment is never sent, so the template ends at its first `#`.
                     let before_fragment = text.split('#').next().unwrap_or_default();
-                    bound.push_literal(Arc::new(encode_illegal(before_fragment).into_owned()));
+                    let encoded = encode_illegal(before_fragment);
+                    bound.push_literal(if encoded == text.as_str() {
+                        Arc::clone(text)
+                    } else {
+                        Arc::new(encoded.into_owned())
+                    });
                     if text.contains('#') {
                         break;
                     }
