@@ -9,6 +9,7 @@ mod limits;
 mod memory;
 mod module;
 mod program;
+mod start_section;
 #[cfg(test)]
 mod tests;
 mod variables;

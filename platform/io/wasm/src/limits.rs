@@ -16,8 +16,6 @@ pub(crate) const BRIEF_CPU_TIME: Duration = Duration::from_millis(500);
 pub(crate) const WALL_TIME_PER_CPU_TIME: u32 = 4;
 /// A call pauses whenever it has used this much fuel, so that its time limits can be checked.
 pub(crate) const FUEL_PER_PAUSE: u64 = 1_000_000;
-/// The fuel of a module's `start` section, which the engine cannot pause. Compilers put a program in `_start` instead.
-pub(crate) const START_SECTION_FUEL: u64 = 10_000_000;
 /// The price of a WASI call, besides one unit for each byte that it touches.
 pub(crate) const FUEL_PER_SYSCALL: u64 = 500;
 /// The price of bulk memory instructions, chosen so that a unit of fuel takes about as long as in other instructions.

@@ -11,17 +11,17 @@ use tally_model::function::{FORBIDDEN_CHARACTERS, Variables};
 use tally_model::http::HttpResponse;
 use tally_model::{Failure, Outcome};
 use wasmi::{
-    Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, ExternType, Linker, Module,
-    ResumableCall, Store, TrapCode, Val, ValType,
+    Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, ExternType, Func, Linker,
+    Module, ResumableCall, Store, TrapCode, Val, ValType,
 };
 
 use crate::cgi::parse_response;
 use crate::limits::{
     BRIEF_CPU_TIME, BRIEF_FUEL, BYTES_COPIED_PER_FUEL, FUEL_PER_CALL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL,
-    Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, START_SECTION_FUEL,
-    WALL_TIME_PER_CPU_TIME,
+    Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, WALL_TIME_PER_CPU_TIME,
 };
 use crate::memory::Memory;
+use crate::start_section::{START_EXPORT, with_start_exported};
 use crate::variables::{MODULE_HEADER, mask_values, variables_of};
 use crate::wasi::{Parameters, Process, Stop, Syscall, find_syscall};
 
@@ -71,8 +71,6 @@ pub struct Completion {
 enum LimitExceeded {
     #[error("wrote more than {} KiB to standard output", .0 >> 10)]
     Output(usize),
-    #[error("ran for more than {} million instructions in its `start` section", START_SECTION_FUEL / 1_000_000)]
-    StartSection,
     #[error("was stopped for its time")]
     Time,
 }
@@ -108,8 +106,15 @@ impl Program {
         if !bytes.starts_with(MODULE_HEADER) {
             return Err(BadModule::NotAModule);
         }
-        let module =
-            Module::new(&new_engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))?;
+        let compile = |bytes: &[u8]| {
+            Module::new(&new_engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))
+        };
+        // The module is validated as it was given, because rewriting it could hide an invalid `start` section.
+        let mut module = compile(bytes)?;
+        if let Some(rewritten) = with_start_exported(bytes) {
+            drop(module);
+            module = compile(&rewritten)?;
+        }
         let linker = link(&module)?;
 
         match module.get_export("_start") {
@@ -153,7 +158,7 @@ impl Program {
         let guest = Guest {
             process: Process::new(call, &self.variables),
             limiter: Limiter::default(),
-            reserve_fuel: fuel - START_SECTION_FUEL,
+            reserve_fuel: fuel,
         };
         let mut store = Store::new(self.module.engine(), guest);
         store.limiter(|guest| &mut guest.limiter);
@@ -189,30 +194,36 @@ impl Program {
         let cpu_deadline = thread_cpu_time().saturating_add(cpu_time);
         let started = Instant::now();
         let wall_time = cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME);
-        store.set_fuel(START_SECTION_FUEL)?;
-        let instance = match self.linker.instantiate_and_start(&mut *store, &self.module) {
-            Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => {
-                return Err(Error::host(LimitExceeded::StartSection));
-            }
-            instance => instance?,
-        };
+        let is_overdue = || thread_cpu_time() > cpu_deadline || started.elapsed() > wall_time;
 
-        // What the `start` section left over returns to the reserve, and `_start` gets its first portion.
         refuel(store, 0)?;
-        let main = instance.get_typed_func::<(), ()>(&*store, "_start")?;
-        let mut state = main.func().call_resumable(&mut *store, &[], &mut [])?;
-        loop {
-            let paused = match state {
-                ResumableCall::Finished => return Ok(()),
-                ResumableCall::HostTrap(trap) => return Err(trap.into_host_error()),
-                ResumableCall::OutOfFuel(paused) => paused,
-            };
-            refuel(store, paused.required_fuel())?;
-            if thread_cpu_time() > cpu_deadline || started.elapsed() > wall_time {
-                return Err(Error::host(LimitExceeded::Time));
+        let instance = self.linker.instantiate_and_start(&mut *store, &self.module)?;
+        for name in [START_EXPORT, "_start"] {
+            if let Some(function) = instance.get_func(&*store, name) {
+                run_with_pauses(store, function, &is_overdue)?;
             }
-            state = paused.resume(&mut *store, &mut [])?;
         }
+        Ok(())
+    }
+}
+
+fn run_with_pauses(
+    store: &mut Store<Guest>,
+    function: Func,
+    is_overdue: &dyn Fn() -> bool,
+) -> Result<(), Error> {
+    let mut state = function.call_resumable(&mut *store, &[], &mut [])?;
+    loop {
+        let paused = match state {
+            ResumableCall::Finished => return Ok(()),
+            ResumableCall::HostTrap(trap) => return Err(trap.into_host_error()),
+            ResumableCall::OutOfFuel(paused) => paused,
+        };
+        refuel(store, paused.required_fuel())?;
+        if is_overdue() {
+            return Err(Error::host(LimitExceeded::Time));
+        }
+        state = paused.resume(&mut *store, &mut [])?;
     }
 }
 
@@ -342,7 +353,6 @@ fn failure_and_cause(error: &Error) -> (Failure, String) {
     if let Some(limit) = error.downcast_ref::<LimitExceeded>() {
         let failure = match limit {
             LimitExceeded::Output(_) => Failure::BadOutput,
-            LimitExceeded::StartSection => Failure::OutOfFuel,
             LimitExceeded::Time => Failure::Deadline,
         };
         return (failure, limit.to_string());

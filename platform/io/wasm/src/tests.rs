@@ -136,11 +136,31 @@ fn a_call_whose_fuel_lasts_too_long_is_stopped_without_a_certifiable_outcome() {
 }
 
 #[test]
-fn a_start_section_has_little_fuel() {
-    let text = r#"(module (memory (export "memory") 1) (func (export "_start")) (func $f (loop (br 0))) (start $f))"#;
-    let program = Program::compile(&wat::parse_str(text).unwrap()).unwrap();
-    let outcome = program.call(&call_with(&[]), Duration::MAX).unwrap().outcome;
-    assert!(matches!(outcome, Outcome::FailedCall(Failure::OutOfFuel, detail) if detail.contains("`start`")));
+fn a_start_section_runs_once_and_first_with_the_fuel_and_the_time_of_its_call() {
+    let outcome = |start: &str, cpu_time| {
+        let text = format!(
+            r#"(module (memory (export "memory") 1) (global $count (mut i32) (i32.const 0))
+                (func (export "_start") (if (i32.ne (global.get $count) (i32.const 3000000)) (then unreachable)))
+                (func $first {start}) (start $first))"#
+        );
+        let program = Program::compile(&wat::parse_str(text).unwrap()).unwrap();
+        program.call(&call_with(&[]), cpu_time).unwrap().outcome
+    };
+    let count = "(loop (global.set $count (i32.add (global.get $count) (i32.const 1)))
+        (br_if 0 (i32.lt_u (global.get $count) (i32.const 3000000))))";
+
+    assert_eq!(
+        outcome(count, Duration::MAX),
+        tally_expression::outcome_of_result("")
+    );
+    assert!(matches!(
+        outcome(&endless_loop(), Duration::MAX),
+        Outcome::FailedCall(Failure::OutOfFuel, _)
+    ));
+    assert_eq!(
+        outcome(&slow_loop(), Duration::from_millis(20)),
+        Outcome::Error(Failure::Deadline)
+    );
 }
 
 /// Each of these instructions needs more fuel than there is between two pauses.
