@@ -304,7 +304,7 @@ fn a_key_gives_no_client_the_request_of_another() {
             submit_http(&mut world, 3, &[shop]);
             submit_http(&mut world, 4, &[]);
             submit_http(&mut world, 5, &[shop, (name, "ann"), ("x-retry-count", "1")]);
-            world.advance(std::time::Duration::from_secs(5));
+            world.heal();
 
             let id = world.accepted(5);
             for call in 2..=4 {
