@@ -42,6 +42,7 @@ topics=(
   'idle 1 tests/benchmarks/idle.py "$TALLY"'
   'reaction 2 cargo bench reaction'
   'policies 2 cargo bench scaling/policies -- --seeds 20'
+  'scale-down 1 tests/benchmarks/scale_down.py "$TALLY"'
   'faults 10 cargo bench -- faults/kills faults/restarts'
   'leaders 1 cargo run --release --example leaders -- 100'
   'agreement 2 cargo bench --features peer --bench platform agreement'
