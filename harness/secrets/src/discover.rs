@@ -3,7 +3,7 @@
 //! A credential is called typed if the user wrote its value into the experiment, instead of referring to a variable
 //! with `{{ env.NAME }}`. Typed credentials are passed around as pairs of name and value.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -98,10 +98,12 @@ pub fn discover(
 /// has replaced. The source is stored all the same.
 pub fn discover_unused(source: &str, experiment: &str, public: &str) -> Vec<Secret> {
     let mut secrets = Vec::new();
-    for (name, place) in scan(source, crate::conceal::is_credential)
-        .into_iter()
-        .take(MAX_TYPED)
-    {
+    let may_be_credential = |name: &str| {
+        let key = name.rsplit('.').next().unwrap_or(name);
+        let is_header = name.contains("headers.") || key.starts_with("x-") || key.starts_with("X-");
+        crate::conceal::is_credential(name) || is_header && !is_harmless_header(key)
+    };
+    for (name, place) in scan(source, may_be_credential).into_iter().take(MAX_TYPED) {
         let value = token_after_scheme(&source[place.clone()]).unwrap_or(&source[place]);
         // An expression or an escape is spelled differently once it is parsed.
         let is_token = looks_generated(value) && !value.contains(['(', '\\', ' ']);
@@ -145,15 +147,27 @@ fn possible_credentials<'a>(experiment: &'a Value, texts: &[&'a str]) -> (Pairs<
     for pairs in [&mut headers, &mut fields] {
         let mut seen = BTreeSet::new();
         pairs.retain(|(name, value)| {
-            (is_key_name(name) || looks_generated(value)) && !value.contains("{{") && seen.insert(*value)
+            (is_key_name(name) && is_distinctive(value) || looks_generated(value))
+                && !value.contains("{{")
+                && seen.insert(*value)
         });
         pairs.truncate(MAX_TYPED);
+        let (everywhere, in_settings) = (count_each(texts, pairs), count_each(&settings, pairs));
         pairs.retain(|(name, value)| {
-            is_key_name(name) && looks_generated(value)
-                || count_occurrences(texts, value) <= count_occurrences(&settings, value)
+            is_key_name(name) && looks_generated(value) || everywhere.get(value) <= in_settings.get(value)
         });
     }
     (headers, fields)
+}
+
+/// How often each value of `pairs` occurs in `texts`. It takes one pass, because a file may have a million requests.
+fn count_each<'a>(texts: &[&str], pairs: &[(&str, &'a str)]) -> BTreeMap<&'a str, usize> {
+    let finder = crate::masker::automaton(pairs.iter().map(|(_, value)| (*value).to_owned()));
+    let mut counts = BTreeMap::new();
+    for found in texts.iter().flat_map(|text| finder.find_iter(*text)) {
+        *counts.entry(pairs[found.pattern().as_usize()].1).or_default() += 1;
+    }
+    counts
 }
 
 /// Collects the headers below `key`, and the `settings` of programs: their arguments and variables.
@@ -356,6 +370,17 @@ mod tests {
                 "TALLY_CODE=f4Nc7Cd2",
                 "TALLY_PRIVATE_TOKEN=p3Rv8Tk1"
             ]
+        );
+    }
+
+    #[test]
+    fn a_credential_that_only_the_source_has_is_found() {
+        let source =
+            "# token = 'o1Ld7Tk3'\nheaders = { x-door = 'r3Pl4Cd8', x-shop = 's8Hp2Lk4' }\nfor = '10m30s'";
+        let found = discover_unused(source, r#"[["x-shop", "s8Hp2Lk4"]]"#, "");
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|secret| secret.value.as_str())),
+            ["o1Ld7Tk3", "r3Pl4Cd8"]
         );
     }
 

@@ -56,7 +56,7 @@ pub(crate) fn secrets(
         if !has_login && (is_http || is_filled_in && value.contains('/')) {
             found.extend(url_pieces(value.trim()).into_iter().map(str::to_owned));
         } else if is_secret(name, &value, written) {
-            found.extend(generated_words(&value).map(str::to_owned));
+            found.extend(generated_words(&value).take(MAX_PIECES).map(str::to_owned));
             found.push(value.clone());
             wholes.push(secret(name.to_owned(), value.clone()));
         }

@@ -36,7 +36,7 @@ pub(crate) struct Masker {
     clippy::expect_used,
     reason = "it fails only beyond two billion states, and inputs are far smaller"
 )]
-fn automaton(patterns: impl Iterator<Item = String>) -> AhoCorasick {
+pub(crate) fn automaton(patterns: impl Iterator<Item = String>) -> AhoCorasick {
     let mut builder = AhoCorasick::builder();
     builder
         .match_kind(MatchKind::LeftmostLongest)

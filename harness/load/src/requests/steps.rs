@@ -582,6 +582,19 @@ fn secret_variables(
         .filter(|(name, _)| is_credential_header(name));
     let in_credential_headers = variable_indices(headers.flat_map(|(_, value)| value.names()), scope);
 
+    // A login need not be declared as one, nor its token be sent under a usual name.
+    let is_captured = |name: &&Name| {
+        let mut captures = spec.steps.iter().flat_map(|step| &step.captures);
+        captures.any(|capture| name.as_variable() == Some(capture.name.as_str()))
+    };
+    let headers = requests.iter().flat_map(|request| &request.headers);
+    let unknown_headers = headers.filter(|(name, _)| {
+        !tally_secrets::is_harmless_header(name) && !name.eq_ignore_ascii_case("referer")
+    });
+    let in_unknown_headers = unknown_headers
+        .flat_map(|(_, value)| value.names())
+        .filter(is_captured);
+
     let sources = credential_sources(definition);
     let sent_as_credentials = scope
         .variables
@@ -591,6 +604,7 @@ fn secret_variables(
         .chain(sent_as_credentials)
         .map(|name| variable_index(name, scope))
         .chain(in_credential_headers)
+        .chain(variable_indices(in_unknown_headers, scope))
         .chain(credential_indices(&scope.variables));
     Vec::from_iter(all.collect::<BTreeSet<_>>())
 }
