@@ -102,7 +102,8 @@ pub(super) fn picture(arms: &[Arm], shows_critical_path: bool) -> Result<Chart, 
 
 fn by_second(values: impl IntoIterator<Item = Option<u64>>) -> Vec<Point> {
     (0..)
-        .zip(values)
+        // A last point without a value closes the last step.
+        .zip(values.into_iter().chain([None]))
         .map(|(second, value)| (f64::from(second), value.map(|value| value as f64)))
         .collect()
 }
@@ -111,7 +112,7 @@ fn point(nanos: u64, value: f64) -> Point {
     (nanos as f64 / 1e9, Some(value))
 }
 
-/// Samples count whole sets, so under faults the pods are those of the start, less the victims.
+/// Samples count whole sets, so under faults the pods are those before the first one, less the victims.
 fn pods(run: &ComparedRun, trial: &TrialReport) -> Option<Line> {
     let config = platform_config(run)?;
     let ready =
@@ -126,7 +127,11 @@ fn pods(run: &ComparedRun, trial: &TrialReport) -> Option<Line> {
                 .collect(),
         ));
     }
-    let (at_start, end) = (ready(trial.samples.first()?), trial.samples.last()?.at);
+    let before = trial
+        .samples
+        .iter()
+        .rfind(|sample| sample.at < trial.faults[0].planned)?;
+    let (at_start, end) = (ready(before), trial.samples.last()?.at);
     let downtimes = downtimes(config.protocol, trial);
     let mut changes: Vec<u64> = downtimes
         .iter()
