@@ -170,7 +170,7 @@ fn a_check_of_the_body_outranks_the_url_of_the_page() {
             (_, "/enter", _) if works && request.contains("session=1") => reply(200, "your orders"),
             _ => reply(200, "please sign in"),
         });
-        let load = format!("iterations = 4\n{login}\nrequest = '{path}'\n{check}");
+        let load = format!("iterations = 4\n{login}\n[[load.steps]]\nrequest = '{path}'\n{check}");
         let sandbox = Sandbox::new();
         run(&sandbox, &server, &load, UNHURRIED).expect_of_run(exit);
         sandbox.tally(&["check", "latest"]).expect(exit);

@@ -285,7 +285,7 @@ fn the_first_page_of_a_category_or_of_a_new_account_shows_no_loss() {
 
 /// The store clamps its numbers to 16 bits, which is enough for the load. Its broken twin forgets the load's second item.
 #[test]
-fn the_size_of_a_rehearsed_number_changes_no_verdict() {
+fn a_store_that_cannot_hold_a_rehearsed_number_is_judged_by_its_load() {
     let put = "request = 'PUT /{{ id }}', body = '{{ value }}'";
     let create = |value| format!("{{ set.value = '{value}', {put}, effect = 'write' }}");
     let update = |effect| {
@@ -298,16 +298,19 @@ fn the_size_of_a_rehearsed_number_changes_no_verdict() {
         (
             "request = 'PUT /{{ id }}'\nbody = '{{ n }}'".to_owned(),
             "body == n",
+            4,
         ),
         (
             format!("steps = [{}]", create("{{ iteration }}")),
             "body == value",
+            4,
         ),
-        (update(", effect = 'write'"), "body == value"),
-        (update(""), "body == value"),
+        (update(", effect = 'write'"), "body == value", 4),
+        // Unrehearsed, a step without an `effect` may be what removed the item.
+        (update(""), "body == value", 3),
     ];
     let cases = loads.iter().flat_map(|load| [(load, false), (load, true)]);
-    in_turns(cases, |((load, that), is_lossy)| {
+    in_turns(cases, |((load, that, exit_if_lossy), is_lossy)| {
         let items = Mutex::new(BTreeMap::new());
         let server = MockServer::on("127.0.0.1:0", move |request| {
             let ((method, path, body), mut items) = (parts(request), items.lock().unwrap());
@@ -325,7 +328,7 @@ fn the_size_of_a_rehearsed_number_changes_no_verdict() {
         let rest = format!("iterations = 4\n{load}{}", check("id", that));
         let done = run(&Sandbox::new(), &server, &rest, UNHURRIED);
         if is_lossy {
-            done.expect(4);
+            done.expect(*exit_if_lossy);
         } else {
             done.expect_of_run(0);
         }
