@@ -58,12 +58,14 @@ mod policies;
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 mod protocols;
+mod random_secrets;
 mod rate_limit;
 mod read_back_atomic;
 mod records;
 mod rehearsal;
 mod replay;
 mod results;
+mod round_trip;
 mod routing;
 mod scenarios;
 #[path = "../support/script.rs"]

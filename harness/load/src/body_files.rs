@@ -79,7 +79,7 @@ impl<'a> BodyFiles<'a> {
             }
         }
         if let Some(path) = request.body_file.take() {
-            request.row_files = Some(self.row_files(&path, "body_file", rows)?);
+            request.row_files = Some(Box::new(self.row_files(&path, "body_file", rows)?));
         }
         Ok(())
     }

@@ -159,7 +159,7 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
         for request in &input.requests {
             let uploads = request.parts.iter().flat_map(|part| &part.row_files);
             for name in uploads
-                .chain(&request.row_files)
+                .chain(request.row_files.as_deref())
                 .flat_map(|files| files.contents.keys())
             {
                 let file = service.file(Path::new(name));

@@ -47,7 +47,7 @@ pub use agent::{refuse_agents, work};
 pub use client::ServiceClient;
 pub use contract::{contract, startup_fault};
 pub use driver::serve_driver;
-pub use inputs::{files_of_rows, fingerprint_files};
+pub use inputs::{files_of_rows, fingerprint_files, request_count};
 pub use model::{Engine, run_models};
 pub use outcome::complete;
 pub use probe::Probe;

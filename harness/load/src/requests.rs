@@ -84,6 +84,8 @@ pub(crate) struct BoundLoad {
     pub(crate) extra_iterations: AtomicU32,
     /// Whether the read-back checks may be rehearsed before the load's first request.
     pub(crate) is_rehearsed: bool,
+    /// Whether its requests have `{{ n }}`, or it uses a counter such as `iteration`.
+    pub(crate) sends_numbers: bool,
 }
 
 impl BoundLoad {
@@ -223,6 +225,11 @@ impl BoundLoads {
     /// Stores the other servers that requests may go to, unless they are already set, and returns the stored ones.
     pub(crate) fn keep_origins(&self, origins: Origins) -> Arc<Origins> {
         Arc::clone(self.reachable.get_or_init(|| Arc::new(origins)))
+    }
+
+    /// The other origins, once they are resolved.
+    pub(crate) fn reachable_origins(&self) -> Option<&Origins> {
+        self.reachable.get().map(Arc::as_ref)
     }
 
     /// The index of another origin; none if requests may not go there.

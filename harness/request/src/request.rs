@@ -86,7 +86,7 @@ pub struct Request {
     pub binary: Option<Binary>,
     /// The bodies that `body_file` names with the values of a row, in place of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub row_files: Option<RowFiles>,
+    pub row_files: Option<Box<RowFiles>>,
     /// Whether it was written as a whole URL, so that its path is not relative to the target's. Set only while a file is read.
     #[serde(skip)]
     pub is_absolute: bool,

@@ -89,6 +89,7 @@ impl BoundLoads {
                 // A model or a register would read a value that its history does not explain.
                 allows_extra_writes: spec.model.is_none() && spec.register.is_none(),
                 is_rehearsed: !spec.is_unrehearsed && !awaits_first_write(plan),
+                sends_numbers: sends_numbers(spec),
                 has_users: bound.has_users || records_iterations || needs_users,
                 ..bound
             })
@@ -141,10 +142,6 @@ impl BoundLoad {
 
         let (templates, rows) = (input.requests, input.rows);
         let place = |what: &str| format!("{what} of the load `{}`", load.name);
-        let requests = templates.iter().map(|request| {
-            let bound = PreparedRequest::new(request, service, &scope, authority);
-            bound.map_err(|error| flawed(&place("the request"), error))
-        });
 
         let capture = spec
             .capture
@@ -157,7 +154,22 @@ impl BoundLoad {
             has_capture: capture.is_some(),
             ..scope.clone()
         };
-        let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
+        let has_users = requests_need_users(load, spec, &templates, service);
+        let with_values = templates
+            .iter()
+            .filter(|request| request.templates().flat_map(Template::names).next().is_some());
+        let secret_columns = steps::secret_columns(
+            &rows.columns,
+            &(searchable(with_values), &service.headers, &service.checks),
+        );
+        let lines = templates.iter().map(Request::line).collect();
+
+        // A targets file has up to millions, so the list does not grow by copying, and each template is freed once it is bound.
+        let mut requests = Vec::with_capacity(templates.len());
+        for template in templates {
+            let bound = PreparedRequest::new(&template, service, &scope, authority);
+            requests.push(bound.map_err(|error| flawed(&place("the request"), error))?);
+        }
         let mut read_backs = bind_read_backs(&load.name, service, plan, &read_back_scope, authority)?;
         for check in &mut read_backs {
             check
@@ -180,9 +192,9 @@ impl BoundLoad {
         let checks = bind_checks(&load.name, service, &scope, &requests)?;
 
         Ok(Self {
-            has_users: requests_need_users(load, spec, &templates, service),
+            has_users,
             requests,
-            lines: templates.iter().map(Request::line).collect(),
+            lines,
             checks,
             register: match &spec.register {
                 None => None,
@@ -193,10 +205,7 @@ impl BoundLoad {
             },
             read_backs,
             capture,
-            secret_columns: steps::secret_columns(
-                &rows.columns,
-                &(searchable(&templates), &service.headers, &service.checks),
-            ),
+            secret_columns,
             rows,
             ..Self::default()
         })
@@ -276,6 +285,19 @@ fn bind_register(register: &Register, scope: &Scope) -> Result<BoundRegister, Pa
             value: value.bind(scope)?,
         },
     })
+}
+
+fn sends_numbers(spec: &RequestSpec) -> bool {
+    let mut names = spec
+        .requests
+        .iter()
+        .flat_map(Request::templates)
+        .flat_map(Template::names);
+    names.any(|name| *name == Name::Number)
+        || spec
+            .scenario
+            .as_ref()
+            .is_some_and(|scenario| !scenario.counters.is_empty())
 }
 
 /// Whether a disk fault waits for a system call from the very start of the load. The call may be one that only the

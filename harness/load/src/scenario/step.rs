@@ -261,7 +261,13 @@ impl<'a> Steps<'a> {
             );
         }
         let is_secure_at = |origin| self.loads.is_secure_at(origin);
-        session.cookies.store(is_secure_at, request, exchange, partial);
+        session.cookies.store(
+            self.loads.reachable_origins(),
+            is_secure_at,
+            request,
+            exchange,
+            partial,
+        );
     }
 
     /// Calls `inspect` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.
@@ -632,7 +638,7 @@ impl<'a> Steps<'a> {
         {
             // The value may be missing because the service sent the user to a sign-in page.
             if let Some(sign_in) = SignIn::of(self.loads, request, response)
-                && SignIn::intent(&step.load, request, false, || false) == Intent::TurnedAway
+                && sign_in.intent(&step.load, request, false, || false) == Intent::TurnedAway
             {
                 sign_in.fail(&step.load, request, &mut done);
                 return (done, captured);

@@ -109,7 +109,7 @@ impl Request {
             },
             path,
             commands,
-            leading_url,
+            leading_url: leading_url.map(Box::new),
             authorities,
             base_paths: Vec::new(),
             captures_url: false,
@@ -120,7 +120,7 @@ impl Request {
                 .map(|files| files.bind(scope).map(Box::new))
                 .transpose()?,
             multipart: Multipart::bind(&self.parts, scope)?.map(Box::new),
-            default_header_lines,
+            default_header_lines: default_header_lines.as_str().into(),
             headers,
             body,
             message: message.transpose()?,

@@ -29,7 +29,7 @@ pub struct BoundRequest {
     pub(super) commands: Vec<Vec<BoundTemplate>>,
     /// For a path such as `{{ captured }}?full=1`: the value that is a whole path or URL, and the text after it. If set, it
     /// is written in place of `path`.
-    pub(super) leading_url: Option<(BoundTemplate, BoundTemplate)>,
+    pub(super) leading_url: Option<Box<(BoundTemplate, BoundTemplate)>>,
     /// The host and port of the server's URL, followed by the user's `Host` header if there is one.
     pub(super) authorities: Vec<String>,
     /// The paths of the load's requests, which a relative captured URL is resolved against.
@@ -37,7 +37,7 @@ pub struct BoundRequest {
     /// Whether the captured value is known to be a URL.
     pub(super) captures_url: bool,
     /// Default headers that the user did not set.
-    pub(super) default_header_lines: String,
+    pub(super) default_header_lines: Box<str>,
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) binary: Option<Binary>,
@@ -161,7 +161,7 @@ impl BoundRequest {
         capture: Option<&BoundCheck>,
     ) {
         self.captures_url = capture.is_some_and(BoundCheck::is_location);
-        self.leading_url = self.path.split_leading_url(self.captures_url);
+        self.leading_url = self.path.split_leading_url(self.captures_url).map(Box::new);
         if self.leading_url.is_some() {
             self.base_paths = requests.into_iter().map(|request| request.path.clone()).collect();
             self.base_paths.dedup();
@@ -176,7 +176,7 @@ impl BoundRequest {
 
     /// If these values make the request follow a URL on another server: whether that URL is `https`, and its host and port.
     pub fn foreign_origin(&self, values: &Values<'_>) -> Option<(bool, String)> {
-        let (captured, rest) = self.leading_url.as_ref()?;
+        let (captured, rest) = self.leading_url.as_deref()?;
         let mut url = String::new();
         captured.write(values, &mut url);
         rest.write(values, &mut url);
@@ -189,7 +189,7 @@ impl BoundRequest {
         // `Request::default_headers` puts `Host` first.
         let (_host_line, other_lines) = self.default_header_lines.split_once("\r\n").unwrap_or_default();
         Self {
-            default_header_lines: format!("Host: {authority}\r\n{other_lines}"),
+            default_header_lines: format!("Host: {authority}\r\n{other_lines}").into(),
             authorities: vec![authority.to_owned()],
             is_secure,
             ..self.clone()
@@ -201,7 +201,7 @@ impl BoundRequest {
     /// - a whole path from the user's data, such as `{{ row.path }}`;
     /// - a URL from a response, such as `{{ captured }}`.
     fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
-        let Some((value, rest)) = &self.leading_url else {
+        let Some((value, rest)) = self.leading_url.as_deref() else {
             if self.captures_url && values.captured.contains('/') && self.path.has_captured_segment() {
                 return Err(unusable_capture(
                     values.captured,
