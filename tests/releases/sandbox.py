@@ -78,6 +78,12 @@ class Sandbox(ExitStack):
         path.write_bytes(content if isinstance(content, bytes) else self.with_address(content).encode())
         return path
 
+    def write_first_valid(self, with_key: str, without_key: str) -> None:
+        """Writes `case.toml` with a key that restores earlier behaviour, unless the binary does not know that key."""
+        self.write("case.toml", with_key)
+        if self.tally("run case.toml --dry-run").code == BAD_INPUT:
+            self.write("case.toml", without_key)
+
     def with_address(self, text: str) -> str:
         return re.sub(r"\bSERVER\b", self.server.address, text) if self.server else text
 

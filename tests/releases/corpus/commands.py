@@ -70,21 +70,22 @@ def jepsen_history(read: int, sandbox: Sandbox) -> None:
     sandbox.note_command("check", "check --model register history.edn --out page.html")
 
 
-def compose_ports(sandbox: Sandbox) -> None:
+def compose_ports(is_shared: bool, sandbox: Sandbox) -> None:
     """The ports in the file that a trial hands to Compose. The trial ends there, so nothing dials them."""
-    with reserved_port() as web, reserved_port() as admin:
-        ports = {"web": web, "admin": admin}
+    with reserved_port() as port:
+        ports = {"fixed": str(port), "chosen-by-docker": ""}
         services = {
-            name: {"image": name, "ports": [{"host_ip": "127.0.0.1", "published": str(port), "target": 80, "protocol": "tcp"}]}
+            name: {"image": name, "ports": [{"host_ip": "127.0.0.1", "published": port, "target": 80, "protocol": "tcp"}]}
             for name, port in ports.items()
         }
         sandbox.write("compose.json", json.dumps({"name": "stack", "services": services}))
-        target = {"url": None, "compose": "compose.json", "services": ["web"], "port": 80}
-        sandbox.write("case.toml", experiment({"iterations": 1, "request": "GET /"}, target))
+        target = {"url": None, "compose": "compose.json", "services": ["fixed"], "port": 80}
+        text = partial(experiment, {"iterations": 1, "request": "GET /"}, target)
+        sandbox.write_first_valid(text(safety={"shared": [f"port {port}"] if is_shared else None}), text())
         sandbox.note_exit("exit", sandbox.tally("run case.toml"))
     started = json.loads((sandbox.folder / "compose-up.json").read_text())["services"]
     sandbox.facts["published"] = [
-        name for name, port in ports.items() if any(str(entry.get("published")) == str(port) for entry in started[name].get("ports") or [])
+        name for name, port in ports.items() if any(entry.get("published", "") == port for entry in started[name].get("ports") or [])
     ]
 
 
@@ -105,5 +106,6 @@ CASES: dict[str, Case] = {
     "commands/run": service_run,
     "commands/history": partial(jepsen_history, 1),
     "commands/history-broken": partial(jepsen_history, 2),
-    "commands/compose-ports": compose_ports,
+    "commands/compose-ports": partial(compose_ports, False),
+    "commands/compose-ports-restored": partial(compose_ports, True),
 }

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from sandbox import BAD_INPUT, Case, Sandbox, experiment
+from sandbox import Case, Sandbox, experiment
 from server import Request, Response
 
 CASES: dict[str, Case] = {}
@@ -125,6 +125,15 @@ def ignores_login(state: State, request: Request) -> Response:
     return Response(302, headers={"location": "/login"}) if state.broken and request.path == "/inbox" else Response(headers=SESSION)
 
 
+@twins("rare-sign-in", {"request": "GET /orders", "iterations": 200, "check": "body contains 'Your orders'"}, {"redirects": 5})
+@twins("rare-sign-in-status", {"request": "GET /orders", "iterations": 200, "check": "status == 200"})
+def turns_one_away(state: State, request: Request) -> Response:
+    """The default expectation allows for one error in 200, so only the check can fail the twin."""
+    if state.broken and state.count() == 50:
+        return Response(302, headers={"location": "/login"})
+    return Response(body="Please sign in" if request.path == "/login" else "Your orders")
+
+
 WRITE = {"request": "PUT /items/{{ id }}", "body": "{{ n }}"}
 REGISTER = {"model": "register", "keys": 1, "read": "GET /{{ key }}", "write": {"request": "PUT /{{ key }}", "body": "{{ value }}"}}
 KEPT = read_back("GET /items/{{ id }}", "body == n")
@@ -151,6 +160,7 @@ def store_of_floats(state: State, request: Request) -> Response:
 
 
 @twins("sink", WRITE, check=KEPT)
+@twins("mistyped-read-back", WRITE, check=read_back("GET /item/{{ id }}", "body == n"))
 def drops_everything(state: State, request: Request) -> Response:
     return Response(201) if state.broken and request.body else store(state, request)
 
@@ -182,13 +192,11 @@ def notes(state: State, request: Request) -> Response:
 
 
 def logins_at_a_rate(keys: dict[str, Any], sandbox: Sandbox) -> None:
-    """Whether arrivals reuse idle users. A release that does not know `keys` runs without them."""
+    """Whether arrivals reuse idle users."""
     requests = sandbox.serve(lambda _: Response())
     sandbox.write("accounts.csv", "name\n" + "".join(f"user{number}\n" for number in range(100)))
     load = {"rate": "3/s", "iterations": 12, "data": "accounts.csv", **after_login("GET /inbox", "POST /token?user={{ row.name }}")}
-    sandbox.write("case.toml", experiment(load | keys))
-    if sandbox.tally("validate case.toml").code == BAD_INPUT:
-        sandbox.write("case.toml", experiment(load))
+    sandbox.write_first_valid(experiment(load | keys), experiment(load))
     sandbox.note_exit("exit", sandbox.tally("run case.toml --json"))
     sandbox.facts["logins"] = "fewer than arrivals" if sum(request.method == "POST" for request in requests) < 12 else "one per arrival"
 
