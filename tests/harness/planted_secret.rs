@@ -1,5 +1,6 @@
 //! The canary test: a made-up secret is planted at every entrance, in each usual spelling, and all output and every file that is
-//! left are searched for it. `compose-secrets` and `pods-secrets` in tests/nodes/run do the same for containers.
+//! left are searched for it. `compose-secrets` and `pods-secrets` in tests/nodes/run do the same for containers, and
+//! `random_secrets.rs` for names and places that nobody has listed.
 
 use std::path::Path;
 

@@ -1,0 +1,332 @@
+//! The seeded canary test. Each seed draws secrets with meaningless names, their places, the encoding in which the service
+//! repeats them, a way to fail and a way to run. No output may have a secret, and the verdict and the record must be intact.
+//!
+//! `TALLY_TEST_SEEDS=0..500` searches further.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use rand::seq::IndexedRandom as _;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use tally_request::{Scope, Template, Within};
+
+use super::mock_server::{MockServer, response};
+use super::program::{Sandbox, installed, service_turn};
+use super::scenarios::{parts, reply};
+use super::secrets::text_of;
+
+/// The filters by which the service encodes what it repeats.
+const ENCODINGS: [&str; 6] = ["raw", "url", "base64", "base64url", "base64 | url", "hex"];
+
+/// Copies a file to its output. It opens a port, because Tally waits for that.
+const LOGGER: &str = "import os, socket, sys; s = socket.create_server(('127.0.0.1', 0)); s.set_inheritable(True); \
+    os.execvp('tail', ['tail', '-f', sys.argv[1]])";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Failure {
+    None,
+    Status,
+    Check,
+    NotJson,
+    Redirect,
+    LoginCheck,
+    LoginStatus,
+    ReadBack,
+}
+
+const FAILURES: [Failure; 8] = [
+    Failure::None,
+    Failure::Status,
+    Failure::Check,
+    Failure::NotJson,
+    Failure::Redirect,
+    Failure::LoginCheck,
+    Failure::LoginStatus,
+    Failure::ReadBack,
+];
+
+fn encode(text: &str, encoding: &str) -> String {
+    let mut scope = Scope::default();
+    scope.environment.insert("X".to_owned(), text.to_owned());
+    let template = Template::parse(&format!("{{{{ env.X | {encoding} }}}}")).unwrap();
+    template
+        .bind(&scope, Within::Text)
+        .unwrap()
+        .fixed()
+        .unwrap()
+        .to_owned()
+}
+
+struct Case {
+    random: ChaCha8Rng,
+    /// Each secret, and where it is from.
+    secrets: Vec<(String, &'static str)>,
+    environment: Vec<(String, PathBuf)>,
+}
+
+impl Case {
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        *choices.choose(&mut self.random).unwrap()
+    }
+
+    fn text(&mut self, alphabet: &str, length: usize) -> String {
+        (0..length)
+            .map(|_| char::from(self.pick(alphabet.as_bytes())))
+            .collect()
+    }
+
+    fn name(&mut self) -> String {
+        self.text("bdfglmnrvzaou", 7)
+    }
+
+    fn secret(&mut self, origin: &'static str) -> String {
+        let alphabet = self.pick(&[
+            "0123456789abcdef",
+            "abcdefghjkABCDEFGHJK23456789",
+            "mnpqrstuMNPQRSTU",
+        ]);
+        let length = self.pick(&[12, 16, 40]);
+        let separator = self.pick(if origin == "URL" {
+            &["", "-", "_"]
+        } else {
+            &["", "-", ".", "+", "/"][..]
+        });
+        let secret = [self.text(alphabet, length), self.text(alphabet, length)].join(separator);
+        self.secrets.push((secret.clone(), origin));
+        secret
+    }
+
+    /// The placeholder of a new variable.
+    fn variable(&mut self, value: String) -> String {
+        let name = self.name().to_uppercase();
+        self.environment.push((name.clone(), value.into()));
+        format!("{{{{ env.{name} }}}}")
+    }
+
+    /// The keys of a request that sends `value` somewhere.
+    fn request_with(&mut self, path: &str, value: &str) -> String {
+        let name = self.name();
+        match self.random.random_range(0..5) {
+            0 => format!("request = 'POST {path}/{value}'"),
+            1 => format!("request = 'POST {path}?{name}={value}'"),
+            2 => format!("request = 'POST {path}', headers.x-{name} = '{value}'"),
+            3 => format!("request = 'POST {path}', form.{name} = '{value}'"),
+            _ => format!("request = 'POST {path}', body.{name} = '{value}'"),
+        }
+    }
+
+    /// The response to a login, whose second token nothing captures.
+    fn login_response(&mut self, status: &str) -> Vec<u8> {
+        let (captured, spare, name) = (self.secret("capture"), self.secret("login"), self.name());
+        let (header, field) = match self.random.random_range(0..4) {
+            0 => (format!("X-{name}: {spare}\r\n"), "1".to_owned()),
+            1 => (format!("Set-Cookie: {name}={spare}\r\n"), "1".to_owned()),
+            2 => (
+                String::new(),
+                format!("[\"/next?{name}={}\"]", encode(&spare, "url")),
+            ),
+            _ => (String::new(), format!("\"{spare}\"")),
+        };
+        response(
+            status,
+            &header,
+            format!(r#"{{"{name}": {field}, "v": "{captured}"}}"#).as_bytes(),
+        )
+    }
+
+    /// Starts the service, which repeats the secrets in turn and writes all of them to `log`.
+    fn serve(&mut self, failure: Failure, log: &Path) -> MockServer {
+        let login = self.login_response(if failure == Failure::LoginStatus {
+            "422 X"
+        } else {
+            "200 OK"
+        });
+        let encoding = self.pick(&ENCODINGS);
+        let mut echoes = Vec::from_iter(self.secrets.iter().map(|(secret, _)| encode(secret, encoding)));
+        let first = self.random.random_range(0..echoes.len());
+        echoes.rotate_left(first);
+        let state = Mutex::new((echoes, std::fs::File::create(log).unwrap()));
+
+        MockServer::on("127.0.0.1:0", move |request| {
+            let target = parts(request).1;
+            if target.contains("/enter") {
+                return login.clone();
+            } else if !target.contains("/orders") && !target.contains("/stored") {
+                return reply(200, "");
+            }
+            let (echoes, log) = &mut *state.lock().unwrap();
+            echoes.rotate_left(1);
+            let echo = format!("saw {}", echoes.join(", "));
+            log.write_all(format!("{echo}\n").as_bytes()).unwrap();
+            match failure {
+                Failure::Status => reply(500, &echo),
+                Failure::Redirect => response("302 X", &format!("Location: /?a={}\r\n", echoes[0]), b""),
+                _ if target.contains("/stored") => reply(404, &echo),
+                _ => reply(200, &echo),
+            }
+        })
+    }
+
+    /// Starts the service, and returns its address and the experiment.
+    fn prepare(&mut self, failure: Failure, log: &Path) -> (String, String) {
+        let [in_url, variable, literal] = ["URL", "variable", "header"].map(|origin| self.secret(origin));
+        let address = self.serve(failure, log).address.to_string();
+        let url = match self.random.random_range(0..4) {
+            0 => self.variable(format!("http://{address}/hook/{in_url}")),
+            1 => format!("http://{address}/hook/{}", self.variable(in_url)),
+            2 => format!("http://{address}{}", self.variable(format!("/{in_url}/"))),
+            _ => format!(
+                "http://{}/{}",
+                self.variable(address.clone()),
+                self.variable(in_url)
+            ),
+        };
+        let variable = self.variable(variable);
+        let login = self.request_with("/enter", &variable);
+        let step = self.request_with("/orders/{{ id }}", "{{ got }}");
+        let [header, other_header] = [self.name(), self.name()];
+        let [in_fault, in_read_back, in_comment] =
+            ["fault", "read-back", "comment"].map(|origin| self.secret(origin));
+        let (login_check, check) = match failure {
+            Failure::LoginCheck => ("body contains 'expires'", "status == 200"),
+            Failure::Check => ("status == 200", "body == 'other'"),
+            Failure::NotJson => ("status == 200", "json('$.a') == 1"),
+            _ => ("status == 200", "status == 200"),
+        };
+        let effect = if failure == Failure::ReadBack {
+            ", effect = 'write'"
+        } else {
+            ""
+        };
+        // A login in the setup is known only by the header that its value goes to.
+        let is_setup =
+            step.contains("headers.") && !matches!(failure, Failure::LoginCheck | Failure::LoginStatus);
+        let key = if is_setup { "setup" } else { "login" };
+        let log = log.display();
+
+        let mut text = format!(
+            r#"version = 1
+name = "canary"
+phases = {{ measure = "5s", drain = "5s" }}
+# authorization = "Bearer {in_comment}"
+target = {{ url = "{url}", headers = {{ x-{header} = "{literal}", x-region = "eu-west-1" }} }}
+program = [{{ name = "logger", command = ["python3", "-c", "{LOGGER}", "{log}"] }}]
+[[fault]]
+name = "own"
+kind = "command"
+do = ["sh", "-c", "touch {log}.flag", "-H", "x-{other_header}: {in_fault}"]
+undo = ["rm", "-f", "{log}.flag"]
+proof = ["test", "-e", "{log}.flag"]
+at = "0s"
+for = "100ms"
+[[load]]
+name = "shop"
+users = 1
+iterations = 5
+think = "100ms"
+{key} = {{ {login}, capture.got = "json('$.v')", check = "{login_check}" }}
+steps = [{{ {step}, check = "{check}"{effect} }}]
+"#
+        );
+        if failure == Failure::ReadBack {
+            text += &format!(
+                "[[check]]\nname = 'kept'\nwhen = 'after'\nwithin = '0s'\nrequest = 'GET /stored/{{{{ id }}}}'\n\
+                 headers.x-{other_header} = '{in_read_back}'\nthat = 'status == 200'\n"
+            );
+        }
+        (address, text)
+    }
+
+    /// The secrets whose start is in an output, in any encoding.
+    fn leaks(&self, sandbox: &Sandbox) -> Vec<String> {
+        let files = ["runs", "jobs", "temporary"]
+            .map(|folder| sandbox.files(folder))
+            .concat();
+        let texts = Vec::from_iter(
+            files
+                .iter()
+                .filter(|file| file.is_file())
+                .map(|file| (file, text_of(file))),
+        );
+        let leak = |(secret, origin): &(String, &str)| {
+            let forms = ENCODINGS.map(|encoding| encode(&secret[..9], encoding));
+            let (file, _) = texts
+                .iter()
+                .find(|(_, text)| forms.iter().any(|form| text.contains(form)))?;
+            Some(format!("{origin} {secret} in {}", file.file_name()?.display()))
+        };
+        self.secrets.iter().filter_map(leak).collect()
+    }
+}
+
+/// Runs the case of `seed`, and returns its leaks.
+fn run(seed: usize) -> Vec<String> {
+    let mut case = Case {
+        random: ChaCha8Rng::seed_from_u64(seed as u64),
+        secrets: Vec::new(),
+        environment: Vec::new(),
+    };
+    // Any 16 seeds in a row have each failure with and without `--once`.
+    let (failure, is_once) = (FAILURES[seed / 2 % FAILURES.len()], seed % 2 == 1);
+    let (sandbox, _turn) = (Sandbox::new(), service_turn());
+    let (address, text) = case.prepare(failure, &sandbox.path("service.txt"));
+    sandbox.write("x.toml", &text);
+    let mode = if is_once {
+        "--once --keep-data"
+    } else {
+        "--junit jobs/junit.xml"
+    };
+    let flags = case.pick(&["-vv", "--json", "--progress json"]);
+    let environment = Vec::from_iter(
+        case.environment
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_path())),
+    );
+    let tally = |line: &str| {
+        sandbox
+            .start_with(&Vec::from_iter(line.split(' ')), &environment)
+            .wait()
+    };
+
+    println!("seed {seed}: {failure:?} {mode} {flags}");
+    let planned = tally("run x.toml --dry-run").expect(0);
+    assert!(planned.out.contains(&address), "{}", planned.out);
+    let done = tally(&format!("run x.toml {mode} {flags}"));
+    let code = match failure {
+        Failure::ReadBack if !is_once => 3,
+        Failure::None | Failure::ReadBack => 0,
+        _ => 1,
+    };
+    if is_once {
+        assert!(done.out.contains("eu-west-1"), "{}{}", done.out, done.err);
+        done.expect(code);
+    } else {
+        done.expect_of_run(code);
+        // Whoever reads a run later need not have its variables.
+        sandbox
+            .tally(&["report", "latest", "--format", "markdown"])
+            .expect(0);
+        let checked = sandbox.tally(&["check", "latest"]);
+        if matches!(failure, Failure::None | Failure::Check) {
+            checked.expect(code);
+        }
+        tally("validate runs/latest/experiment.toml").expect(0);
+        let resolved = text_of(&sandbox.path("runs/latest/resolved.json"));
+        serde_json::from_str::<tally_config::Experiment>(&resolved).unwrap();
+    }
+    case.leaks(&sandbox)
+}
+
+#[test]
+fn no_secret_of_any_name_and_place_is_in_any_output() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let seeds = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..16".to_owned());
+    let (first, end) = seeds.split_once("..").unwrap();
+    let leaks = (first.parse().unwrap()..end.parse().unwrap()).map(|seed| (seed, run(seed)));
+    let leaks = Vec::from_iter(leaks.filter(|(_, leaks)| !leaks.is_empty()));
+    assert!(leaks.is_empty(), "{leaks:#?}");
+}
