@@ -28,11 +28,13 @@ fn violation(seed: u64, protocols: &[Protocol]) -> Option<String> {
 }
 
 /// The first seed that finds the bug, and what it violates; the same seed must be clean without it.
-fn by_swarm(mutant: Mutant, protocols: &[Protocol], seeds: std::ops::Range<u64>) -> Option<(String, String)> {
+fn by_swarm(
+    mutant: Mutant,
+    protocols: &[Protocol],
+    mut seeds: impl Iterator<Item = u64>,
+) -> Option<(String, String)> {
     choose(Some(mutant));
-    let found = seeds
-        .into_iter()
-        .find_map(|seed| Some((seed, violation(seed, protocols)?)));
+    let found = seeds.find_map(|seed| Some((seed, violation(seed, protocols)?)));
     choose(None);
     let (seed, detail) = found?;
     assert_eq!(
@@ -58,7 +60,7 @@ fn by_twins(mutant: Mutant) -> Option<(String, String)> {
         Some(violation.to_string())
     };
     choose(Some(mutant));
-    let found = (0..twins::scenarios(ROUNDS)).find_map(|number| Some((number, violation(number)?)));
+    let found = (0..twins::scenario_count(ROUNDS)).find_map(|number| Some((number, violation(number)?)));
     choose(None);
     let (number, detail) = found?;
     assert_eq!(
@@ -81,7 +83,14 @@ fn assert_detected(mutant: Mutant) {
         Mutant::UnmatchedVotes | Mutant::RepeatedVote => &[Protocol::Direct],
         _ => &PROTOCOLS,
     };
-    let found = by_swarm(mutant, protocols, 0..100)
+    // A stall breaks the bound on progress, which only the seeds without a liar have.
+    let is_stall = matches!(
+        mutant,
+        Mutant::DrainLostSet | Mutant::AnnounceOnce | Mutant::AssignOnce | Mutant::IgnoreAbstentions
+    );
+    let bounded_seeds = (0..SEEDS).filter(|seed| is_stall && !SwarmCase::new(*seed, protocols).has_liar());
+    let found = by_swarm(mutant, protocols, bounded_seeds)
+        .or_else(|| by_swarm(mutant, protocols, 0..100))
         .or_else(|| by_twins(mutant))
         .or_else(|| by_swarm(mutant, protocols, 100..SEEDS))
         .or_else(|| by_swarm(mutant, &[Protocol::Pbft], 0..SEEDS));

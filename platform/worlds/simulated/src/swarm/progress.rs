@@ -108,3 +108,46 @@ fn work_of(config: &PlatformConfig, request: &Request, work_key: u64) -> Duratio
         .map(|task| service_time(config, &task.job, work_key).unwrap_or_default() + poll)
         .sum()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::swarm::Fault;
+
+    #[test]
+    fn the_bound_counts_from_the_end_of_the_last_fault() {
+        let second = Duration::from_secs(1);
+        let case = SwarmCase {
+            seed: 0,
+            config: PlatformConfig::default(),
+            requests: 1,
+            every: second,
+            faults: vec![Fault {
+                at: second,
+                duration: second,
+                kind: FaultKind::Pause(0),
+            }],
+        };
+        let is_late = |millis| {
+            let request = Request {
+                n: 0,
+                due_at: Instant::ZERO,
+                sent: Instant::ZERO,
+                first_byte: None,
+                answered_at: Some(Instant::ZERO + Duration::from_millis(millis)),
+                status: 200,
+                missing: None,
+                accepted: true,
+                is_forgotten: false,
+                id: None,
+                other_ids: Vec::new(),
+                attempts: 1,
+                expression: "1".to_owned(),
+                answer: None,
+            };
+            check(&case, Instant::ZERO, &[request], &[0]).is_some()
+        };
+        // The default settings allow 4.52 s, which is less than their `task_timeout`.
+        assert!(!is_late(6_520) && is_late(6_521));
+    }
+}
