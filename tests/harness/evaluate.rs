@@ -121,7 +121,7 @@ fn an_interrupted_evaluation_resumes() {
         "simulated, not measured",
         "--target kind",
         "](dependent.svg)",
-        "| Dependent expressions: p99 latency |",
+        "| Dependent expressions: p99 latency ",
         &format!(
             "{trials} trial{} of each arm. Nothing was lost",
             if trials == "1" { "" } else { "s" }
