@@ -64,6 +64,15 @@ def service_run(sandbox: Sandbox) -> None:
     sandbox.facts["openmetrics"] = sorted(re.findall(r"# TYPE (.*)", sandbox.tally("report --format openmetrics").stdout))
 
 
+def run_directory(sandbox: Sandbox) -> None:
+    """The fields of the stored files that `--json` does not repeat."""
+    sandbox.serve(lambda _: Response())
+    sandbox.write("case.toml", experiment({"iterations": 1, "request": "GET /item"}, {"url": "http://SERVER/v2"}))
+    sandbox.note_exit("exit", sandbox.tally("run case.toml --json"))
+    for name in ("run.json", "resolved.json", "plan.json", "trials/0001/contract.json"):
+        sandbox.note_keys(name, json.loads((sandbox.folder / "runs/latest" / name).read_text()))
+
+
 def jepsen_history(read: int, sandbox: Sandbox) -> None:
     events = [("invoke", "write", 1), ("ok", "write", 1), ("invoke", "read", "nil"), ("ok", "read", read)]
     sandbox.write("history.edn", "".join(f"{{:process 0, :type :{kind}, :f :{name}, :value {value}}}\n" for kind, name, value in events))
@@ -104,6 +113,7 @@ CASES: dict[str, Case] = {
     "commands/bad-input": bad_input,
     "commands/init": init,
     "commands/run": service_run,
+    "commands/run-directory": run_directory,
     "commands/history": partial(jepsen_history, 1),
     "commands/history-broken": partial(jepsen_history, 2),
     "commands/compose-ports": partial(compose_ports, False),
