@@ -17,9 +17,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A replica asks for a new leader after an eighth of this timeout.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 const TASK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Here the queue outlives the scheduler and the gateway, so what a dead one had received comes back only when its lease ends.
-/// This is about the time that its successor takes to start. A live one renews its leases, and a lapse only repeats a delivery.
-const VISIBILITY: Duration = Duration::from_secs(5);
 
 /// `timing` for pods: values that an experiment left at their defaults get the defaults for clusters, and no pod is given
 /// up within a minute of its start. Also returns what was changed, as keys of an experiment.
@@ -58,12 +55,6 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
         defaults.task_timeout,
         TASK_TIMEOUT,
     );
-    replace_default(
-        "visibility",
-        &mut adjusted.visibility,
-        defaults.visibility,
-        VISIBILITY,
-    );
 
     // Unlike the others, the start timeout is raised even if the experiment sets it.
     if adjusted.start_timeout < START_TIMEOUT {
@@ -100,11 +91,11 @@ mod tests {
         assert_eq!(timing_for_pods(long_start).0.start_timeout, START_TIMEOUT * 2);
     }
 
-    /// Every changed timeout is reported.
+    /// Every changed timeout is reported, and is longer than for processes.
     #[test]
-    fn pods_get_longer_timeouts_and_a_shorter_lease() {
+    fn every_default_is_longer_for_pods() {
         let (defaults, (adjusted, changed)) = (Timing::default(), timing_for_pods(Timing::default()));
-        assert_eq!(changed.len(), 6);
+        assert_eq!(changed.len(), 5);
         assert!(
             changed
                 .iter()
@@ -118,6 +109,6 @@ mod tests {
             adjusted.quorum_timeout > defaults.quorum_timeout
                 && adjusted.task_timeout > defaults.task_timeout
         );
-        assert!(adjusted.visibility < defaults.visibility);
+        assert_eq!(adjusted.visibility, defaults.visibility);
     }
 }
