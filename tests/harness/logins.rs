@@ -80,10 +80,10 @@ fn an_expired_login_is_renewed_and_its_step_repeated() {
             &format!("iterations = 9\n{LOGIN}\n{steps}"),
             &flags,
         );
-        says(&done.expect_of_run(0), "without 2 expired sessions");
+        says(&done.expect_of_run(0), "without 2 expired sessions; see `relogin`");
         let counts = ["/enter", "/account"]
             .map(|path| targets(&server, "/").iter().filter(|own| *own == path).count());
-        let probes = if denial == DENIALS[0] { 1 + 1 } else { 3 + 2 };
+        let probes = if denial == DENIALS[0] { 1 + 2 } else { 3 + 2 };
         assert_eq!(counts, [3, 11 + probes], "{denial:?} {steps}");
     });
 }

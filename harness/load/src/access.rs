@@ -56,7 +56,7 @@ pub(crate) struct Access {
     /// It has been denied, and then served with the same login.
     denies_valid_logins: AtomicBool,
     /// Alternates; see [`Self::probes_for`].
-    has_probed_longer: AtomicBool,
+    takes_second_count: AtomicBool,
 }
 
 impl Access {
@@ -108,16 +108,12 @@ impl Access {
 
     /// How often a request must be denied again with the same login, before `denial` is put down to an expiry.
     ///
-    /// A 401 says itself that the login is the cause. For any other denial that is a guess, and a burst of errors that ends with the
-    /// last probe would seem to confirm it. The number alternates, so that bursts of no length do so every time.
+    /// A burst of errors that ends with the last probe would seem to confirm an expiry. The number alternates, so that bursts of no
+    /// length do so every time. A 401 needs fewer, because it says itself that the login is the cause.
     pub(crate) fn probes_for(&self, denial: &Completion) -> u8 {
-        if denial.status.is_some_and(Status::is_unauthenticated) {
-            1
-        } else if self.has_probed_longer.fetch_not(Ordering::Relaxed) {
-            2
-        } else {
-            3
-        }
+        let is_401 = denial.status.is_some_and(Status::is_unauthenticated);
+        let counts = if is_401 { [1, 2] } else { [3, 2] };
+        counts[usize::from(self.takes_second_count.fetch_not(Ordering::Relaxed))]
     }
 
     /// Whether an expired login may explain `done`. It does not explain a 403 if the step has never been served, and was

@@ -145,6 +145,7 @@ fn only_a_login_that_has_expired_excuses_a_denial() {
 fn bursts_of_no_length_pass_for_expired_logins() {
     let cases = (2..=5).flat_map(|length| {
         [
+            (length, DENIALS[0], ""),
             (length, DENIALS[1], "check = 'status == 200'"),
             (length, DENIALS[2], ""),
         ]

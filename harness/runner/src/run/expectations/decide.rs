@@ -446,7 +446,7 @@ impl Case<'_> {
             )
         } else if expectation.is_default && counts.session_expired > 0 {
             format!(
-                "{shown} (default expectation, without {} expired sessions)",
+                "{shown} (default expectation, without {} expired sessions; see `relogin`)",
                 counts.session_expired
             )
         } else if expectation.is_default {
