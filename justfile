@@ -7,15 +7,15 @@ _list:
 
 # Everything that must hold, cheapest first; writes nothing but build output.
 verify:
-    cargo fmt --all --check && cargo test -p tally --test repository --locked && cargo clippy --workspace --all-targets --locked -- -D warnings && RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet && cargo test --workspace --locked
+    cargo fmt --all --check && cargo test -p tally --test repository --locked && cargo clippy --workspace --all-targets --locked -- -D warnings && RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet && cargo test --workspace --locked -- --include-ignored
 
 # What a machine can repair: format, and what clippy can rewrite.
 fix:
     cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged && cargo fmt --all
 
-# Every test, as the README says it.
+# Every test, the long ones too.
 test:
-    cargo test --workspace --locked
+    cargo test --workspace --locked -- --include-ignored
 
 # Figures of the parts and of the whole, on a quiet machine; `just bench --save-baseline before` keeps them.
 bench *flags:

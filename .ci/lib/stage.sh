@@ -22,7 +22,6 @@ this_stage="$(basename "$0")"
 export TALLY_TEST_SKIPS="$work/$this_stage.skips"
 
 # The skips that blame the machine, as an extended regular expression.
-# shellcheck disable=SC2034 # for the runner and the stage `test`
 disturbances='generator was late|late generator|machine (was|is too) busy|busy machine|machine was disturbed'
 
 # skip REASON: records something that was not checked. It fails the run unless it is in .ci/allowed-skips.
@@ -69,6 +68,26 @@ experiment() {
   local experiment="$1"
   [[ $experiment != *.toml ]] || experiment="$root/$experiment"
   attempt measured "$tally" run -v --progress plain "$experiment" "${@:2}"
+}
+
+# run_tests COMMAND...: runs Rust tests.
+run_tests() {
+  # The conformance tests also run against moto, MiniStack and the AWS command line.
+  export TALLY_EMULATORS="${CI_CACHE:-$HOME/.cache}/tally-emulators"
+  attempt tests/emulators
+
+  # The limit of a login shell, which is lower than that of most CI machines.
+  ulimit -Sn 1024
+  attempt "$@"
+
+  # Tests that a busy machine left unjudged run once more, with less beside them. Only what they skip again counts.
+  touch "$TALLY_TEST_SKIPS"
+  local unjudged of_a_test="^(harness|platform)::([a-z0-9_:]+): .*($disturbances).*"
+  mapfile -t unjudged < <(sed -nE "s/$of_a_test/\2/p" "$TALLY_TEST_SKIPS" | sort -u)
+  if [ "${#unjudged[@]}" != 0 ]; then
+    sed -i -E "/$of_a_test/d" "$TALLY_TEST_SKIPS"
+    attempt cargo test --workspace --locked --test harness --test platform -- --include-ignored --test-threads 2 --exact "${unjudged[@]}"
+  fi
 }
 
 # is_full: whether this is `.ci/run --full`.

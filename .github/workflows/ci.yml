@@ -34,10 +34,10 @@ jobs:
             stages: format lint-scripts deny clippy doc without-platform
             full: fuzz mutants
           - name: tests
-            stages: test bench etcd-client
+            stages: test test-long bench etcd-client
             full: crowded
           - name: services
-            stages: build simulation catalog zoo known-bugs services demo package leaks
+            stages: build simulation catalog zoo known-bugs services releases demo package leaks
           - name: containers
             stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
             full: kind-autoscalers

@@ -30,7 +30,7 @@ pub(crate) const RULES: &[Rule] = &[
     },
     Rule {
         name: "every test runs",
-        reason: "a test that is switched off rots: choose by what is there, and say so, instead",
+        reason: "a test that is switched off rots: call `skip` if it lacks something, or mark it as long (CONTRIBUTING.md), which CI runs",
         violations: switched_off,
         planted: ("platform/logic/model/src/x.rs", "//! x\n#[ig~nore]\nfn f() {}\n"),
     },
@@ -121,7 +121,9 @@ fn switched_off(file: &File) -> Vec<String> {
     if !file.is_rust() {
         return Vec::new();
     }
-    places(file, &[concat!("#[", "ignore")], |_| true)
+    // The test command prints this reason beside each test that it leaves out.
+    let long = concat!("#[", "ignore = \"long: run with --ignored\"]");
+    places(file, &[concat!("#[", "ignore")], |(_, line)| line.trim() != long)
 }
 
 fn prefixed_tests(file: &File) -> Vec<String> {
