@@ -17,8 +17,20 @@ use super::program::{Sandbox, installed, service_turn};
 use super::scenarios::{parts, reply};
 use super::secrets::text_of;
 
-/// The filters by which the service encodes what it repeats.
-const ENCODINGS: [&str; 6] = ["raw", "url", "base64", "base64url", "base64 | url", "hex"];
+/// How the service encodes what it repeats. All but the last two are filters.
+const ENCODINGS: [&str; 8] = [
+    "raw",
+    "url",
+    "base64",
+    "base64url",
+    "base64 | url",
+    "hex",
+    "mixed",
+    "latin-1",
+];
+
+/// The filters through which the experiment sends a secret.
+const CHAINS: [&str; 3] = ["hex | hex", "base64 | hex", "hex | base64url"];
 
 /// Copies a file to its output. It opens a port, because Tally waits for that.
 const LOGGER: &str = "import os, socket, sys; s = socket.create_server(('127.0.0.1', 0)); s.set_inheritable(True); \
@@ -29,6 +41,7 @@ enum Failure {
     None,
     Status,
     Check,
+    Regex,
     NotJson,
     Redirect,
     LoginCheck,
@@ -36,7 +49,7 @@ enum Failure {
     ReadBack,
 }
 
-const FAILURES: [Failure; 8] = [
+const FAILURES: [Failure; 9] = [
     Failure::None,
     Failure::Status,
     Failure::Check,
@@ -45,9 +58,23 @@ const FAILURES: [Failure; 8] = [
     Failure::LoginCheck,
     Failure::LoginStatus,
     Failure::ReadBack,
+    Failure::Regex,
 ];
 
 fn encode(text: &str, encoding: &str) -> String {
+    let bytes = text.bytes();
+    if encoding == "latin-1" {
+        return bytes.map(char::from).collect();
+    } else if encoding == "mixed" {
+        let spell = |byte: u8| {
+            if byte.is_multiple_of(3) || !byte.is_ascii() {
+                format!("%{byte:02x}")
+            } else {
+                char::from(byte).to_string()
+            }
+        };
+        return bytes.map(spell).collect();
+    }
     let mut scope = Scope::default();
     scope.environment.insert("X".to_owned(), text.to_owned());
     let template = Template::parse(&format!("{{{{ env.X | {encoding} }}}}")).unwrap();
@@ -90,10 +117,16 @@ impl Case {
         let length = self.pick(&[12, 16, 40]);
         let separator = self.pick(if origin == "URL" {
             &["", "-", "_"]
+        } else if origin == "variable" {
+            &["", "+", "/", "@+", "\u{e4}"]
         } else {
             &["", "-", ".", "+", "/"][..]
         });
-        let secret = [self.text(alphabet, length), self.text(alphabet, length)].join(separator);
+        let secret = if origin == "capture" && self.random.random_bool(0.3) {
+            self.text("123456789", 12)
+        } else {
+            [self.text(alphabet, length), self.text(alphabet, length)].join(separator)
+        };
         self.secrets.push((secret.clone(), origin));
         secret
     }
@@ -147,6 +180,9 @@ impl Case {
         let mut echoes = Vec::from_iter(self.secrets.iter().map(|(secret, _)| encode(secret, encoding)));
         let first = self.random.random_range(0..echoes.len());
         echoes.rotate_left(first);
+        let mut own = self.secrets.clone();
+        own.retain(|(_, origin)| *origin != "login");
+        let cut = own.choose(&mut self.random).unwrap().0.clone();
         let state = Mutex::new((echoes, std::fs::File::create(log).unwrap()));
 
         MockServer::on("127.0.0.1:0", move |request| {
@@ -159,9 +195,10 @@ impl Case {
             let (echoes, log) = &mut *state.lock().unwrap();
             echoes.rotate_left(1);
             let echo = format!("saw {}", echoes.join(", "));
-            log.write_all(format!("{echo}\n").as_bytes()).unwrap();
+            log.write_all(format!("{echo} at {target}\n").as_bytes()).unwrap();
             match failure {
                 Failure::Status => reply(500, &echo),
+                Failure::Regex => reply(200, &format!("first {cut}")),
                 Failure::Redirect => response("302 X", &format!("Location: /?a={}\r\n", echoes[0]), b""),
                 _ if target.contains("/stored") => reply(404, &echo),
                 _ => reply(200, &echo),
@@ -185,13 +222,19 @@ impl Case {
         };
         let variable = self.variable(variable);
         let login = self.request_with("/enter", &variable);
-        let step = self.request_with("/orders/{{ id }}", "{{ got }}");
+        let filtered = [variable.as_str(), "{{ got }}"]
+            .map(|value| value.replace("}}", &format!("| {} }}}}", self.pick(&CHAINS))));
+        let step = self.request_with(
+            &format!("/orders/{{{{ id }}}}/{}", filtered.join("/")),
+            "{{ got }}",
+        );
         let [header, other_header] = [self.name(), self.name()];
         let [in_fault, in_read_back, in_comment] =
             ["fault", "read-back", "comment"].map(|origin| self.secret(origin));
         let (login_check, check) = match failure {
             Failure::LoginCheck => ("body contains 'expires'", "status == 200"),
             Failure::Check => ("status == 200", "body == 'other'"),
+            Failure::Regex => ("status == 200", "regex('first (.{11})') == 'other'"),
             Failure::NotJson => ("status == 200", "json('$.a') == 1"),
             _ => ("status == 200", "status == 200"),
         };
@@ -251,7 +294,12 @@ steps = [{{ {step}, check = "{check}"{effect} }}]
                 .map(|file| (file, text_of(file))),
         );
         let leak = |(secret, origin): &(String, &str)| {
-            let forms = ENCODINGS.map(|encoding| encode(&secret[..9], encoding));
+            let forms = Vec::from_iter(
+                ENCODINGS
+                    .iter()
+                    .chain(&CHAINS)
+                    .map(|encoding| encode(&secret[..9], encoding)),
+            );
             let (file, _) = texts
                 .iter()
                 .find(|(_, text)| forms.iter().any(|form| text.contains(form)))?;
@@ -268,7 +316,7 @@ fn run(seed: usize) -> Vec<String> {
         secrets: Vec::new(),
         environment: Vec::new(),
     };
-    // Any 16 seeds in a row have each failure with and without `--once`.
+    // Any 18 seeds in a row have each failure with and without `--once`.
     let (failure, is_once) = (FAILURES[seed / 2 % FAILURES.len()], seed % 2 == 1);
     let (sandbox, _turn) = (Sandbox::new(), service_turn());
     let (address, text) = case.prepare(failure, &sandbox.path("service.txt"));
@@ -294,6 +342,11 @@ fn run(seed: usize) -> Vec<String> {
     let planned = tally("run x.toml --dry-run").expect(0);
     assert!(planned.out.contains(&address), "{}", planned.out);
     let done = tally(&format!("run x.toml {mode} {flags}"));
+    assert!(
+        !done.out.contains("{{:"),
+        "a label ends inside a placeholder: {}",
+        done.out
+    );
     let code = match failure {
         Failure::ReadBack if !is_once => 3,
         Failure::None | Failure::ReadBack => 0,
@@ -324,7 +377,7 @@ fn no_secret_of_any_name_and_place_is_in_any_output() {
     if !installed(&["python3"]) {
         return;
     }
-    let seeds = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..16".to_owned());
+    let seeds = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..18".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let leaks = (first.parse().unwrap()..end.parse().unwrap()).map(|seed| (seed, run(seed)));
     let leaks = Vec::from_iter(leaks.filter(|(_, leaks)| !leaks.is_empty()));

@@ -73,19 +73,36 @@ fn is_scenario(load: &LoadContract) -> bool {
     load.model.is_none() && !load.steps.is_empty()
 }
 
+/// The method and the path of an HTTP request, or a command with all its arguments.
+fn request_label(request: &str) -> &str {
+    let Some((_, mut rest)) = request
+        .split_once(' ')
+        .filter(|(_, path)| path.starts_with(['/', '{']))
+    else {
+        return request;
+    };
+    // The spaces of a placeholder such as `{{ env.TOKEN }}` do not end the path.
+    while let Some((word, after)) = rest.split_once(' ') {
+        match after.split_once("}}") {
+            Some((_, after_placeholder)) if word.ends_with("{{") => rest = after_placeholder,
+            _ => return &request[..request.len() - after.len() - 1],
+        }
+    }
+    request
+}
+
 /// Describes a request and why it failed.
 fn request_example(op: &Op, done: &Completion) -> Example {
     let step = step("request", op, done);
-    let mut words: Vec<&str> = step.transcript.request.split(' ').collect();
-    // Method and path identify an HTTP request; a command needs its arguments. A path may begin with a `{{ template }}`.
-    if words.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
-        words.truncate(2);
-    }
     let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
     let reason = done.reason.as_deref().unwrap_or_default();
     Example::new(
         op.id,
-        format!("{}: {}{reason}", words.join(" "), check.unwrap_or_default()),
+        format!(
+            "{}: {}{reason}",
+            request_label(&step.transcript.request),
+            check.unwrap_or_default()
+        ),
         vec![step],
     )
 }

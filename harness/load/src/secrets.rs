@@ -1,5 +1,7 @@
 //! Registers the secrets of an experiment and the tokens of its exchanges, so that everything which writes text masks them.
 
+mod derived;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -45,13 +47,15 @@ pub fn register_unused_secrets(source: &str, experiment: &Experiment, runs: &Pat
 
 /// Finds, registers and returns the secrets in `part`: the experiment, alone or with the requests from its files.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
-    let found = tally_secrets::discover(
-        &serde_json::to_value(part).unwrap_or_default(),
-        experiment.service().map_or(&[], |service| &service.written_texts),
-        &|name| std::env::var(name).ok(),
-        &public_names(experiment, runs),
-    );
+    let part = serde_json::to_value(part).unwrap_or_default();
+    let written: &[String] = experiment.service().map_or(&[], |service| &service.written_texts);
+    let environment = |name: &str| std::env::var(name).ok();
+    let public = public_names(experiment, runs);
+    let found = tally_secrets::discover(&part, written, &environment, &public);
     tally_secrets::register(found.iter().cloned());
+    let mut derived = derived::secrets(&part, written, &environment);
+    derived.retain(|secret| !public.contains(&secret.value));
+    tally_secrets::register(derived);
     found
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn token_after_scheme(value: &str) -> Option<&str> {
 }
 
 /// Whether masking `value` leaves other text alone: `1`, `yes` and `8080` are everywhere.
-pub(crate) fn is_distinctive(value: &str) -> bool {
+pub fn is_distinctive(value: &str) -> bool {
     let has = |kind: fn(&u8) -> bool| value.as_bytes().iter().any(kind);
     value.len() >= 8 || (value.len() >= 6 && has(u8::is_ascii_alphabetic) && has(u8::is_ascii_digit))
 }

@@ -5,6 +5,8 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 
 use crate::forms::{MIN_PART_BYTES, encodings};
+use crate::fragments::is_cut_from;
+use crate::spellings::spellings_of;
 
 thread_local! {
     static ISSUED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
@@ -36,8 +38,26 @@ pub(crate) fn mask(mut text: Cow<'_, str>) -> Cow<'_, str> {
                 text = text.replace(&form, "***").into();
             }
         }
+        // Encoders leave letters, digits and these marks alone, so most tokens need no second search.
+        for value in values
+            .iter()
+            .filter(|value| value.contains(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c)))
+        {
+            let found = spellings_of(value, &text);
+            if !found.is_empty() {
+                text = found
+                    .into_iter()
+                    .fold(text.to_string(), |text, spelling| text.replace(spelling, "***"))
+                    .into();
+            }
+        }
     });
     text
+}
+
+/// Whether `text` was cut from a value of the enclosing [`with_issued`].
+pub(crate) fn is_fragment(text: &str) -> bool {
+    ISSUED.with_borrow(|values| values.iter().any(|value| is_cut_from(value, text)))
 }
 
 #[cfg(test)]
@@ -50,8 +70,8 @@ mod tests {
 
     #[test]
     fn an_issued_secret_is_masked_in_any_encoding_and_only_meanwhile() {
-        let text = "7 a/b+c/d+e ?t=a%2Fb%2Bc%2Fd%2Be";
+        let text = "7 a/b+c/d+e ?t=a%2Fb%2Bc%2Fd%2Be a/b%2bc/d+e";
         let masked = super::with_issued(vec!["7".into(), "a/b+c/d+e".into()], || crate::mask(text));
-        assert_eq!((&*masked, &*crate::mask(text)), ("7 *** ?t=***", text));
+        assert_eq!((&*masked, &*crate::mask(text)), ("7 *** ?t=*** ***", text));
     }
 }

@@ -15,8 +15,10 @@ use std::sync::{LazyLock, PoisonError, RwLock};
 use serde_json::Value;
 
 use crate::forms::MIN_PART_BYTES;
+use crate::fragments::is_cut_from;
 use crate::names::{is_credential_field, is_credential_header};
 use crate::shape::{generated_words, is_host, is_short_and_plain, looks_generated};
+use crate::unescape::unescape;
 
 /// A token is stored as blocks of this many letters and digits, so that a long one is also recognised when it is cut.
 const BLOCK_BYTES: usize = 24;
@@ -49,7 +51,7 @@ fn hash(block: &[u8]) -> u64 {
 impl Tokens {
     /// Adds the letters and digits of a token, which no escaping changes. Returns whether it is new.
     fn insert(&mut self, token: &str, generation_blocks: usize) -> bool {
-        let mut letters = decode::unescape(token.as_bytes()).bytes;
+        let mut letters = unescape(token.as_bytes()).bytes;
         letters.retain(u8::is_ascii_alphanumeric);
         let last = &letters[letters.len().saturating_sub(BLOCK_BYTES)..];
         let mut is_new = false;
@@ -116,10 +118,10 @@ impl Tokens {
         if self.0.is_empty() {
             return Cow::Borrowed(bytes);
         }
-        let text = decode::unescape(bytes);
+        let text = unescape(bytes);
         let mut found = self.find(&text.bytes);
         for (place, decoded) in decode::encoded_runs(&text.bytes) {
-            if !self.find(&decode::unescape(&decoded).bytes).is_empty() {
+            if !self.find(&unescape(&decoded).bytes).is_empty() {
                 found.push(place);
             }
         }
@@ -130,10 +132,10 @@ impl Tokens {
         found.sort_by_key(|place| place.start);
         let (mut masked, mut copied_until) = (Vec::new(), 0);
         for place in found {
-            if text.offsets[place.start] >= copied_until {
-                masked.extend([&bytes[copied_until..text.offsets[place.start]], b"***"].concat());
+            if text.offset(place.start) >= copied_until {
+                masked.extend([&bytes[copied_until..text.offset(place.start)], b"***"].concat());
             }
-            copied_until = copied_until.max(text.offsets[place.end]);
+            copied_until = copied_until.max(text.offset(place.end));
         }
         masked.extend(&bytes[copied_until..]);
         Cow::Owned(masked)
@@ -164,6 +166,37 @@ pub fn learn_words(text: &str, own_id: &str) -> bool {
 /// Like [`learn_words`], and also learns `value` as a whole unless it is evidently harmless.
 pub fn learn_value(value: &str, own_id: &str) -> bool {
     learn(tokens_of_value(start_of(value)), own_id)
+}
+
+/// Learns `token`, whatever it looks like.
+pub fn learn_token(token: &str) {
+    learn(std::iter::once(token), "");
+}
+
+/// Learns a `value` that was captured as a credential, but is too plain to stand out in its response: `48291736`,
+/// `sid-4829-17`. Words, dates and hosts stay readable.
+pub fn learn_captured(value: &str, own_id: &str) {
+    let is_date = matches!(value.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _]);
+    if is_short_and_plain(value)
+        && value.contains(char::is_numeric)
+        && !value.contains('/')
+        && !is_date
+        && !is_host(value)
+    {
+        learn(std::iter::once(value), own_id);
+    }
+}
+
+/// Whether `text` has a secret of any kind in it.
+pub fn is_secret(text: &str) -> bool {
+    let text = start_of(text);
+    crate::mask(text) != text || matches!(mask(text.as_bytes()), Cow::Owned(_))
+}
+
+/// Whether `text` is a number that is longer than a date, and no Unix time in seconds or milliseconds.
+fn is_numeric_token(text: &str) -> bool {
+    let is_time = matches!(text.len(), 10 | 13) && text.starts_with('1');
+    text.len() > "20270102".len() && text.bytes().all(|byte| byte.is_ascii_digit()) && !is_time
 }
 
 /// Learns each value of a `body` in JSON, and the generated words of any other.
@@ -202,6 +235,7 @@ fn tokens_of_value(value: &str) -> impl Iterator<Item = &str> {
     let is_compound =
         value.contains(char::is_whitespace) || value.contains("://") || value.starts_with(['{', '<']);
     let is_readable = !looks_generated(value)
+        && !is_numeric_token(value)
         && (is_short_and_plain(value) || value.contains([':', '@', '/']) || is_host(value));
     let whole = (!is_compound && !is_readable).then_some(value);
     whole
@@ -223,7 +257,12 @@ pub fn quote(text: &str, shown_chars: usize) -> Cow<'_, str> {
     /// A block that begins in the part that is shown ends within this many characters, however it is encoded.
     const MARGIN: usize = 8 * BLOCK_BYTES;
     let text = crate::mask(text);
-    if is_empty() {
+    let masker = crate::masker();
+    let mut registered = masker.iter().flat_map(|masker| &masker.secrets);
+    if crate::issued::is_fragment(&text) || registered.any(|secret| is_cut_from(&secret.value, &text)) {
+        return "***".into();
+    }
+    if is_empty() && masker.is_none() {
         return text;
     }
     // Masking shortens the text, so the search widens until enough is left.
@@ -232,7 +271,10 @@ pub fn quote(text: &str, shown_chars: usize) -> Cow<'_, str> {
     loop {
         searched = searched.saturating_mul(2);
         let start = &text[..text.floor_char_boundary(searched)];
-        let masked = String::from_utf8_lossy(&mask(start.as_bytes())).into_owned();
+        let mut masked = String::from_utf8_lossy(&mask(start.as_bytes())).into_owned();
+        if let Some(masker) = &masker {
+            masked = masker.fragments().mask(&masked);
+        }
         if start.len() == text.len() || masked.chars().count() >= needed {
             return masked.into();
         }
@@ -308,5 +350,17 @@ mod tests {
         learn_body(&body, "run7Qx9f2");
         assert_eq!(quote(&body, 200), shown);
         assert_eq!(crate::mask(&body), body);
+    }
+
+    #[test]
+    fn a_number_is_a_token_if_it_is_long_or_captured() {
+        learn_body(r#"{"a": "482917365521", "b": "1798888014", "c": 73920461}"#, "");
+        for value in ["73920461", "2031-05-06", "moderator"] {
+            learn_captured(value, "");
+        }
+        assert_eq!(
+            quote("482917365521, 1798888014, 73920461, 2031-05-06, moderator", 99),
+            "***, 1798888014, ***, 2031-05-06, moderator"
+        );
     }
 }

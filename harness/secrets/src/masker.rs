@@ -4,12 +4,16 @@
 //! only where it stands alone, and not where it may be a name that Tally itself wrote.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use aho_corasick::{AhoCorasick, MatchKind};
 
 use crate::Secret;
 use crate::forms::{forms, is_word, json_escaped};
+use crate::fragments::Fragments;
+use crate::spellings::{self, Spellings};
 
 /// Whether secrets that are plain words are masked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,18 +34,30 @@ pub(crate) struct Masker {
     finder: AhoCorasick,
     /// Finds the patterns in serialised JSON, so that most lines need not be parsed.
     json_finder: AhoCorasick,
+    spellings: Spellings,
+    /// Built when text is first quoted.
+    fragments: OnceLock<Fragments>,
 }
 
 #[allow(
     clippy::expect_used,
     reason = "it fails only beyond two billion states, and inputs are far smaller"
 )]
-pub(crate) fn automaton(patterns: impl Iterator<Item = String>) -> AhoCorasick {
+pub(crate) fn automaton(patterns: impl Iterator<Item = impl AsRef<[u8]>>) -> AhoCorasick {
     let mut builder = AhoCorasick::builder();
     builder
         .match_kind(MatchKind::LeftmostLongest)
         .build(patterns)
         .expect("the secrets fit in an automaton")
+}
+
+/// The index and the text of each pattern that is no placeholder.
+fn secret_texts(patterns: &[Pattern]) -> impl Iterator<Item = (usize, &str)> {
+    let secret = patterns
+        .iter()
+        .enumerate()
+        .filter(|(_, pattern)| pattern.text != pattern.placeholder);
+    secret.map(|(index, pattern)| (index, pattern.text.as_str()))
 }
 
 impl Masker {
@@ -57,25 +73,56 @@ impl Masker {
                 });
             }
         }
-        let secret_patterns = patterns
-            .iter()
-            .filter(|pattern| pattern.text != pattern.placeholder);
+        let secret_patterns = secret_texts(&patterns);
         Self {
-            finder: automaton(patterns.iter().map(|pattern| pattern.text.clone())),
-            json_finder: automaton(secret_patterns.map(|pattern| json_escaped(&pattern.text))),
+            finder: automaton(patterns.iter().map(|pattern| &pattern.text)),
+            json_finder: automaton(secret_patterns.map(|(_, text)| json_escaped(text))),
+            spellings: Spellings::new(secret_texts(&patterns)),
+            fragments: OnceLock::new(),
             patterns,
             secrets,
         }
     }
 
+    pub(crate) fn fragments(&self) -> &Fragments {
+        self.fragments
+            .get_or_init(|| Fragments::new(secret_texts(&self.patterns).map(|(_, text)| text)))
+    }
+
+    /// The place and the pattern of each match, from left to right. Of those that begin together the longest wins, and
+    /// then the exact one.
+    fn find(&self, bytes: &[u8]) -> Vec<(Range<usize>, usize)> {
+        let exact = self
+            .finder
+            .find_iter(bytes)
+            .map(|found| (found.range(), found.pattern().as_usize()));
+        let mut found: Vec<_> = exact.chain(self.spellings.find(bytes)).collect();
+        found.sort_by_key(|(place, _)| (place.start, Reverse(place.end)));
+        found.dedup_by(|(next, _), (kept, _)| next.start < kept.end);
+        found
+    }
+
+    fn is_in_json(&self, json: &[u8]) -> bool {
+        self.json_finder.is_match(json) || !self.spellings.find(json).is_empty()
+    }
+
     pub(crate) fn mask_bytes<'a>(&self, bytes: &'a [u8], words: Words) -> Cow<'a, [u8]> {
         let mut masked = Replaced::of(bytes);
-        for found in self.finder.find_iter(bytes) {
-            let pattern = &self.patterns[found.pattern().as_usize()];
+        for (place, index) in self.find(bytes) {
+            let pattern = &self.patterns[index];
             let is_kept_word =
-                pattern.is_word && (words == Words::Kept || !stands_alone(bytes, found.range()));
-            if !is_kept_word && pattern.text != pattern.placeholder {
-                masked.replace(found.range(), pattern.placeholder.as_bytes());
+                pattern.is_word && (words == Words::Kept || !stands_alone(bytes, place.clone()));
+            if is_kept_word || pattern.text == pattern.placeholder {
+                continue;
+            }
+            let written = &bytes[place.clone()];
+            if written == pattern.text.as_bytes() {
+                masked.replace(place, pattern.placeholder.as_bytes());
+            } else {
+                masked.replace(
+                    place,
+                    spellings::placeholder(&pattern.placeholder, written).as_bytes(),
+                );
             }
         }
         masked.finish()
@@ -84,14 +131,13 @@ impl Masker {
     pub(crate) fn mask_text<'a>(&self, text: &'a str, words: Words) -> Cow<'a, str> {
         match self.mask_bytes(text.as_bytes(), words) {
             Cow::Borrowed(_) => Cow::Borrowed(text),
-            // Nothing is lost: patterns are UTF-8, so they match whole characters.
             Cow::Owned(bytes) => Cow::Owned(String::from_utf8_lossy(&bytes).into_owned()),
         }
     }
 
     /// Masks the string values of serialised JSON, and leaves its keys and structure alone.
     pub(crate) fn mask_json<'a>(&self, json: &'a [u8]) -> Cow<'a, [u8]> {
-        if !self.json_finder.is_match(json) {
+        if !self.is_in_json(json) {
             return Cow::Borrowed(json);
         }
         let mut masked = Replaced::of(json);
@@ -103,7 +149,7 @@ impl Masker {
             let is_key = json.get(at) == Some(&b':');
             if is_key {
                 last_key = quoted;
-            } else if self.json_finder.is_match(quoted)
+            } else if self.is_in_json(quoted)
                 && let Ok(text) = serde_json::from_slice::<String>(quoted)
             {
                 let is_array_item = !json[..string.start].trim_ascii_end().ends_with(b":");
@@ -139,13 +185,16 @@ impl Masker {
             let earliest_start = held.len().saturating_sub(text.len() - 1);
             (earliest_start..held.len()).find(|start| text.starts_with(&held[*start..]))
         });
-        let tail_start = partial_matches.min().unwrap_or(held.len());
+        let tail_start = partial_matches
+            .chain(self.spellings.incomplete_start(held))
+            .min()
+            .unwrap_or(held.len());
         // The cut must not split a complete secret either.
         let spanning = self
-            .finder
-            .find_iter(held.as_slice())
-            .find(|found| found.range().contains(&tail_start));
-        let cut = spanning.map_or(tail_start, |found| found.start());
+            .find(held)
+            .into_iter()
+            .find(|(place, _)| place.contains(&tail_start));
+        let cut = spanning.map_or(tail_start, |(place, _)| place.start);
         let tail = held.split_off(cut);
         let ready = std::mem::replace(held, tail);
         self.mask_bytes(&ready, Words::Masked).into_owned()
@@ -332,6 +381,77 @@ mod tests {
                 .collect();
             let expected = "a {{ env.TOKEN }}{{ env.TOKEN }} {{ env.LONGER }} {{ env.SHORTER }}1 s3\n";
             assert_eq!(String::from_utf8(masked).unwrap(), expected, "{size}");
+        }
+    }
+
+    /// `c` in one of seven ways.
+    fn spell(c: char, way: usize) -> String {
+        let each_byte = |spell: fn(u8) -> String| c.to_string().bytes().map(spell).collect();
+        match way % 7 {
+            0 => c.to_string(),
+            1 => each_byte(|byte| format!("%{byte:02X}")),
+            2 => each_byte(|byte| format!("%25{byte:02x}")),
+            3 => each_byte(|byte| format!("\\x{byte:02x}")),
+            4 => each_byte(|byte| char::from(byte).to_string()),
+            5 => format!("&#{};", u32::from(c)),
+            _ => Vec::from_iter(
+                c.encode_utf16(&mut [0; 2])
+                    .iter()
+                    .map(|unit| format!("\\u{unit:04X}")),
+            )
+            .concat(),
+        }
+    }
+
+    #[test]
+    fn any_mix_of_escapes_is_masked_alike_in_text_json_and_streams() {
+        for secret in [TOKEN, "Summer@2024+x", "\u{df}5%z&\u{436}\u{1f511}-x\u{e4}"] {
+            let masker = masker(&[("X", secret)]);
+            let (mut texts, mut results) = (BTreeSet::new(), BTreeSet::new());
+            for seed in 0..49 {
+                let spelled: String = secret
+                    .chars()
+                    .enumerate()
+                    .map(|(at, c)| spell(c, seed + seed / 7 * at))
+                    .collect();
+                let text = format!("%20\u{e4}={spelled}&b\n");
+                let masked = masker.mask_text(&text, Words::Masked).into_owned();
+                assert!(
+                    masked.starts_with("%20\u{e4}={{ env.X ") && masked.ends_with(" }}&b\n"),
+                    "{text}: {masked}"
+                );
+                assert_eq!(masker.mask_text(&masked, Words::Masked), masked);
+                assert_eq!(
+                    masker.mask_json(json!([text]).to_string().as_bytes()),
+                    json!([masked]).to_string().as_bytes()
+                );
+                let mut held = Vec::new();
+                let streamed = text
+                    .bytes()
+                    .flat_map(|byte| masker.mask_stream(&mut held, &[byte]));
+                assert_eq!(
+                    String::from_utf8_lossy(&Vec::from_iter(streamed)),
+                    masked,
+                    "{text}"
+                );
+                assert_eq!(texts.insert(text), results.insert(masked));
+            }
+        }
+    }
+
+    #[test]
+    fn a_secret_in_latin_1_is_masked() {
+        let masker = masker(&[("X", "p\u{e4}ss-geheim")]);
+        for text in [
+            b"p\xe4ss-geheim",
+            "p\u{fffd}ss-geheim".as_bytes(),
+            br"p\u00c3\u00a4ss-geheim",
+        ] {
+            assert!(
+                masker
+                    .mask_bytes(text, Words::Masked)
+                    .starts_with(b"{{ env.X | spelling")
+            );
         }
     }
 }

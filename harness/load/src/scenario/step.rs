@@ -14,7 +14,7 @@ use tally_request::{
     BoundCheck, Cell, CellType, HasUrl as _, Headers, MAX_BODY, Name, Random, ResponseView, Values,
     absolute_url,
 };
-use tally_secrets::{quote, with_issued};
+use tally_secrets::{learn_captured, quote, with_issued};
 
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
@@ -305,6 +305,15 @@ impl<'a> Steps<'a> {
         let is_ok = done.outcome == Outcome::Ok;
         if let Some(response) = &exchange.response {
             self.learn_tokens(index, response, !is_ok);
+        }
+        for ((variable, _), value) in step.captures.iter().zip(&captured) {
+            let Ok(Some(value)) = value else { continue };
+            if self.scenario.secret_variables.contains(variable) {
+                learn_captured(value.text(), &self.loads.tag);
+                for secret in self.scenario.secrets_inside(*variable, value) {
+                    learn_captured(&secret, &self.loads.tag);
+                }
+            }
         }
         if !is_ok {
             // Evidence is truncated as it is made, so it is made again once the response's own secrets are known.

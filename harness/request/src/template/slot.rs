@@ -37,11 +37,37 @@ impl Slot {
 
     /// Its value after the filters, without escaping.
     pub(super) fn cell(&self, values: &Values<'_>) -> Cell {
-        self.filters
-            .iter()
-            .fold(self.value.cell(values), |value, filter| {
-                filter.apply(&value, values)
-            })
+        let disguise = self.first_disguising_filter();
+        let (mut value, mut is_secret) = (self.value.cell(values), false);
+        for (index, filter) in self.filters.iter().enumerate() {
+            is_secret |= disguise == Some(index) && tally_secrets::is_secret(value.text());
+            value = filter.apply(&value, values);
+        }
+        if is_secret {
+            tally_secrets::learn_token(value.text());
+        }
+        value
+    }
+
+    /// The filter from which on masking would not recognise a secret in a variable. It sees through a single encoding,
+    /// and a hash reveals nothing, so the usual placeholders cost no search.
+    fn first_disguising_filter(&self) -> Option<usize> {
+        if !matches!(
+            self.value,
+            Bound::Variable(_) | Bound::Column(_) | Bound::Captured
+        ) || self.filters.iter().any(BoundFilter::is_hash)
+        {
+            return None;
+        }
+        let operations = self.filters.iter().map(|filter| filter.operation).enumerate();
+        let mut changes = operations.filter(|(_, operation)| {
+            matches!(
+                operation,
+                Operation::Encode(_) | Operation::Decode(_) | Operation::Slice(..)
+            )
+        });
+        let (index, first) = changes.next()?;
+        (!matches!(first, Operation::Encode(_)) || changes.next().is_some()).then_some(index)
     }
 
     /// Whether `text` is the body itself, and not a value in it.
