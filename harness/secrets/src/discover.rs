@@ -162,7 +162,7 @@ fn possible_credentials<'a>(experiment: &'a Value, texts: &[&'a str]) -> (Pairs<
 
 /// How often each value of `pairs` occurs in `texts`. It takes one pass, because a file may have a million requests.
 fn count_each<'a>(texts: &[&str], pairs: &[(&str, &'a str)]) -> BTreeMap<&'a str, usize> {
-    let finder = crate::masker::automaton(pairs.iter().map(|(_, value)| (*value).to_owned()));
+    let finder = crate::automaton::automaton(pairs.iter().map(|(_, value)| (*value).to_owned()));
     let mut counts = BTreeMap::new();
     for found in texts.iter().flat_map(|text| finder.find_iter(*text)) {
         *counts.entry(pairs[found.pattern().as_usize()].1).or_default() += 1;

@@ -10,6 +10,7 @@
 //! Tokens that the service issues are not known in advance. They become `***` in what passes [`quote`], as all text from a
 //! request, a response or a log must.
 
+mod automaton;
 mod conceal;
 mod container;
 mod discover;

@@ -8,9 +8,10 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use aho_corasick::{AhoCorasick, MatchKind};
+use aho_corasick::AhoCorasick;
 
 use crate::Secret;
+use crate::automaton::automaton;
 use crate::forms::{forms, is_word, json_escaped};
 use crate::fragments::Fragments;
 use crate::spellings::{self, Spellings};
@@ -37,18 +38,6 @@ pub(crate) struct Masker {
     spellings: Spellings,
     /// Built when text is first quoted.
     fragments: OnceLock<Fragments>,
-}
-
-#[allow(
-    clippy::expect_used,
-    reason = "it fails only beyond two billion states, and inputs are far smaller"
-)]
-pub(crate) fn automaton(patterns: impl Iterator<Item = impl AsRef<[u8]>>) -> AhoCorasick {
-    let mut builder = AhoCorasick::builder();
-    builder
-        .match_kind(MatchKind::LeftmostLongest)
-        .build(patterns)
-        .expect("the secrets fit in an automaton")
 }
 
 /// The index and the text of each pattern that is no placeholder.

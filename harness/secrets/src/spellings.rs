@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use aho_corasick::AhoCorasick;
 
-use crate::masker::automaton;
+use crate::automaton::automaton;
 use crate::unescape::{MAX_ESCAPE_BYTES, Unescaped, starts_escape, unescape};
 
 /// A shorter text would match by chance.
