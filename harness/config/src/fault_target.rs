@@ -96,7 +96,7 @@ impl FromValue for Pick {
             ),
             (
                 "majority",
-                "Just more than half of a list of programs or of the replicas of a set, which then has no quorum.",
+                "Just more than half of a list of programs, of the workers of an operation, or of the replicas of a set, which then has no quorum.",
             ),
             (
                 "all",

@@ -61,6 +61,9 @@ pub const COPIES: &str = "files";
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
+    /// The path of `url` as written, if it names variables. Only readers of `resolved.json` use it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url_path: Option<String>,
     /// All strings of the file as written, if variables were filled into its URLs. Masking tells from them what came from
     /// the environment.
     #[serde(skip)]

@@ -162,6 +162,7 @@ pub(crate) fn read_target(
         checks: Vec::new(),
         folder: PathBuf::new(),
         outside_base_path: None,
+        url_path: None,
         written_texts: Vec::new(),
         hosts: Vec::new(),
         agent_contexts: Vec::new(),
@@ -169,6 +170,7 @@ pub(crate) fn read_target(
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
 
+    service.url_path = path_with_placeholders(target);
     service.written_texts = written_texts(file, target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
@@ -203,6 +205,14 @@ fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagno
             .label("alone")
             .help(format!("add `{missing} = \"client.pem\"`"));
     }
+}
+
+/// See [`Service::url_path`].
+fn path_with_placeholders(target: &Reader) -> Option<String> {
+    let written = super::database_url::first_url(target.node("url")?).text()?;
+    let (_, path) = written.rsplit("://").next()?.split_once('/')?;
+    let is_http = target.scheme.is_none();
+    (is_http && path.contains("{{")).then(|| path.to_owned())
 }
 
 /// See [`Service::written_texts`]. The URL of a database needs none, because its client keeps it as written.
