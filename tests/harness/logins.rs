@@ -80,7 +80,10 @@ fn an_expired_login_is_renewed_and_its_step_repeated() {
             &format!("iterations = 9\n{LOGIN}\n{steps}"),
             &flags,
         );
-        says(&done.expect_of_run(0), "without 2 expired sessions; see `relogin`");
+        says(
+            &done.expect_of_run(0),
+            "without 2 expired sessions; see `relogin`",
+        );
         let counts = ["/enter", "/account"]
             .map(|path| targets(&server, "/").iter().filter(|own| *own == path).count());
         let probes = if denial == DENIALS[0] { 1 + 2 } else { 3 + 2 };

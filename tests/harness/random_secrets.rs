@@ -177,7 +177,11 @@ impl Case {
             "200 OK"
         });
         let encoding = self.pick(&ENCODINGS);
-        let mut echoes = Vec::from_iter(self.secrets.iter().map(|(secret, _)| encode(secret, encoding)));
+        let mut echoes = self
+            .secrets
+            .iter()
+            .map(|(secret, _)| encode(secret, encoding))
+            .collect::<Vec<_>>();
         let first = self.random.random_range(0..echoes.len());
         echoes.rotate_left(first);
         let mut own = self.secrets.clone();
@@ -287,19 +291,17 @@ steps = [{{ {step}, check = "{check}"{effect} }}]
         let files = ["runs", "jobs", "temporary"]
             .map(|folder| sandbox.files(folder))
             .concat();
-        let texts = Vec::from_iter(
-            files
-                .iter()
-                .filter(|file| file.is_file())
-                .map(|file| (file, text_of(file))),
-        );
+        let texts = files
+            .iter()
+            .filter(|file| file.is_file())
+            .map(|file| (file, text_of(file)))
+            .collect::<Vec<_>>();
         let leak = |(secret, origin): &(String, &str)| {
-            let forms = Vec::from_iter(
-                ENCODINGS
-                    .iter()
-                    .chain(&CHAINS)
-                    .map(|encoding| encode(&secret[..9], encoding)),
-            );
+            let forms = ENCODINGS
+                .iter()
+                .chain(&CHAINS)
+                .map(|encoding| encode(&secret[..9], encoding))
+                .collect::<Vec<_>>();
             let (file, _) = texts
                 .iter()
                 .find(|(_, text)| forms.iter().any(|form| text.contains(form)))?;
@@ -310,6 +312,7 @@ steps = [{{ {step}, check = "{check}"{effect} }}]
 }
 
 /// Runs the case of `seed`, and returns its leaks.
+#[allow(clippy::print_stdout, reason = "a failure shows the seed that it happened in")]
 fn run(seed: usize) -> Vec<String> {
     let mut case = Case {
         random: ChaCha8Rng::seed_from_u64(seed as u64),
@@ -327,14 +330,14 @@ fn run(seed: usize) -> Vec<String> {
         "--junit jobs/junit.xml"
     };
     let flags = case.pick(&["-vv", "--json", "--progress json"]);
-    let environment = Vec::from_iter(
-        case.environment
-            .iter()
-            .map(|(name, value)| (name.as_str(), value.as_path())),
-    );
+    let environment = case
+        .environment
+        .iter()
+        .map(|(name, value)| (name.as_str(), value.as_path()))
+        .collect::<Vec<_>>();
     let tally = |line: &str| {
         sandbox
-            .start_with(&Vec::from_iter(line.split(' ')), &environment)
+            .start_with(&line.split(' ').collect::<Vec<_>>(), &environment)
             .wait()
     };
 
@@ -380,6 +383,6 @@ fn no_secret_of_any_name_and_place_is_in_any_output() {
     let seeds = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..18".to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
     let leaks = (first.parse().unwrap()..end.parse().unwrap()).map(|seed| (seed, run(seed)));
-    let leaks = Vec::from_iter(leaks.filter(|(_, leaks)| !leaks.is_empty()));
+    let leaks = leaks.filter(|(_, leaks)| !leaks.is_empty()).collect::<Vec<_>>();
     assert!(leaks.is_empty(), "{leaks:#?}");
 }

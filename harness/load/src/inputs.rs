@@ -221,11 +221,13 @@ pub fn fingerprint_files(service: &mut Service) -> Result<Vec<String>, TrialErro
                 let sorted_cells = order.iter().map(|column| &row[*column]);
                 // Only `{{ row }}` tells a missing key from a null.
                 if sends_whole_row {
-                    serde_json::to_string(&Vec::from_iter(sorted_cells))
+                    serde_json::to_string(&sorted_cells.collect::<Vec<_>>())
                 } else {
-                    serde_json::to_string(&Vec::from_iter(
-                        sorted_cells.map(|cell| (cell.text(), cell.kind())),
-                    ))
+                    serde_json::to_string(
+                        &sorted_cells
+                            .map(|cell| (cell.text(), cell.kind()))
+                            .collect::<Vec<_>>(),
+                    )
                 }
             });
             service.loads[index].set_contents(&requests, &names, rows.flatten());

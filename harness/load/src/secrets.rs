@@ -72,7 +72,8 @@ fn public_names(experiment: &Experiment, runs: &Path) -> String {
         service.map(|service| &service.folder),
         std::env::current_dir().ok(),
         std::env::current_exe().ok(),
-        Vec::from_iter(urls.map(|url| format!("{}:{}", url.host, url.port))),
+        urls.map(|url| format!("{}:{}", url.host, url.port))
+            .collect::<Vec<_>>(),
     );
     format!("{names:?}")
 }

@@ -60,7 +60,12 @@ pub(crate) fn secrets(
             found.push(value.clone());
             wholes.push(secret(name.to_owned(), value.clone()));
         }
-        found.extend(Vec::from_iter(found.iter().flat_map(|piece| decodings(piece))));
+        found.extend(
+            found
+                .iter()
+                .flat_map(|piece| decodings(piece))
+                .collect::<Vec<_>>(),
+        );
 
         let mut seen = BTreeSet::new();
         if wholes.last().is_some_and(|whole| whole.value == value) {

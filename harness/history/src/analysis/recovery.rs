@@ -68,7 +68,7 @@ impl Analysis {
             }
             match row.waited() {
                 Some(wait) if row.due().saturating_add(wait) >= span.from => {
-                    longest = longest.max(Some(wait))
+                    longest = longest.max(Some(wait));
                 }
                 None if row.end == End::Unanswered => is_known = false,
                 _ => {}
