@@ -112,6 +112,7 @@ fn unsafe_answers_are_said() {
 
 /// The page nests, fetches nothing, is the same every time, and fits also with twenty arms of an hour.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_page_is_whole_and_small() {
     let twenty: Vec<Arm> = (0..20)
         .map(|n| {

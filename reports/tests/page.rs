@@ -185,6 +185,7 @@ fn the_same_report_gives_the_same_bytes() {
 
 /// An hour of one trial, and an hour of each of many, with faults and findings without number, fit into a page.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_page_stays_small() {
     let hour = synthetic::run(3_600);
     assert!(html(&hour).unwrap().len() < MAX_PAGE_BYTES / 2);

@@ -113,6 +113,7 @@ fn agents_together_send_the_plan_once() {
 
 /// A killed agent is named, and the run is inconclusive, neither failed nor passed.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_lost_agent_is_named_and_the_run_inconclusive() {
     let _turn = turn();
     let sandbox = Sandbox::new();

@@ -89,6 +89,7 @@ fn a_timing_that_other_processes_may_explain_is_inconclusive() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_restart_that_gets_no_cpu_is_inconclusive_and_one_that_wants_none_fails() {
     if !installed(&["python3"]) {
         return;

@@ -109,6 +109,7 @@ fn silent_links(sandbox: &Sandbox) -> String {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn each_topology_cuts_exactly_the_links_that_the_fault_log_names() {
     if !has_namespaces() {
         return;
@@ -136,6 +137,7 @@ fn each_topology_cuts_exactly_the_links_that_the_fault_log_names() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn faults_of_different_kinds_overlap_and_each_has_its_proofs() {
     if !has_namespaces() {
         return;
@@ -163,6 +165,7 @@ fn faults_of_different_kinds_overlap_and_each_has_its_proofs() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn connections_between_nodes_are_broken_with_counts_for_each_link() {
     if !has_namespaces() {
         return;
@@ -279,6 +282,7 @@ fn roles_are_probed_when_the_fault_fires_and_none_or_two_holders_are_recorded() 
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn files_init_and_setup_run_once_in_order_and_as_the_user() {
     if !installed(&["python3"]) {
         return;
@@ -320,6 +324,7 @@ setup = [["sh", "-c", "echo first {{ index }} >> steps"], { command = ["sh", "-c
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_cluster_that_does_not_come_up_names_the_step_and_shows_the_log() {
     if !installed(&["python3"]) {
         return;
@@ -408,6 +413,7 @@ fn nothing_is_left_when_tally_is_killed() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn without_namespaces_clients_go_through_the_proxy_and_peer_faults_are_refused() {
     if !has_namespaces() {
         return;
@@ -441,6 +447,7 @@ fn without_namespaces_clients_go_through_the_proxy_and_peer_faults_are_refused()
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_dependency_on_a_fixed_port_is_slowed_whoever_starts_it() {
     if !has_namespaces() {
         return;

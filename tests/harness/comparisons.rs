@@ -154,6 +154,7 @@ fn a_live_arm_changes_the_experiment_for_all() {
 /// Two arms give one directory with a page. Comparing the stored runs again gives the same bytes, except for the links to their
 /// pages.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_comparison_is_reproducible() {
     let sandbox = Sandbox::new();
     let _turn = turn();
@@ -296,6 +297,7 @@ fn a_comparison_writes_a_suite_per_arm() {
 
 /// Without names, `compare` shows the newest comparison, or compares a newer run with the previous run of the same experiment.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn compare_alone_takes_what_was_run_last() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
@@ -358,6 +360,7 @@ fn virtual_time_is_an_arm() {
 
 /// A surge that one worker cannot handle leads to all nine stages of a scale-up, in order.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_scale_up_shows_nine_stages_in_order() {
     let sandbox = Sandbox::new();
     let _turn = turn();

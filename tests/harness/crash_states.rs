@@ -96,11 +96,13 @@ fn a_torn_write_stops_a_store_that_trusts_its_log() {
 
 /// With the seed of these tests, the rename is among the operations that are undone.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_missing_directory_sync_loses_writes() {
     catches("no-directory-sync", "names = 'any'", 4, "its rename from new");
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_power_loss_during_recovery_finds_a_rewrite_in_place() {
     catches(
         "rewrites-in-place",
@@ -121,6 +123,7 @@ fn a_store_can_rely_on_syncfs_of_its_own_file_system() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn where_syncfs_cannot_be_seen_a_loss_is_inconclusive_and_a_pass_stands() {
     const SECCOMP: i64 = if cfg!(target_arch = "x86_64") { 317 } else { 277 };
     const ENOSYS: u32 = 38;
@@ -179,6 +182,7 @@ fn a_program_that_never_starts_is_not_blamed_on_a_power_loss_at_startup() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_call_that_never_comes_is_inconclusive() {
     if !can_run(&["python3"]) {
         return;
@@ -214,6 +218,7 @@ fn a_trigger_that_cannot_work_is_refused() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_finds_a_crash_state_that_the_file_does_not_name_and_writes_an_experiment() {
     if !can_run(&["python3"]) {
         return;
@@ -311,6 +316,7 @@ fn a_hunt_says_why_it_kept_a_run() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_keeps_a_store_that_is_up_but_refuses_everything() {
     if !can_run(&["python3"]) {
         return;

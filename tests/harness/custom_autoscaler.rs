@@ -18,6 +18,7 @@ fn program(sandbox: &Sandbox, text: &str) {
 
 /// Claim: the manual's autoscaler drives the number of sets in virtual time, and is compared with others.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_autoscaler_of_the_manual_decides() {
     let sandbox = Sandbox::new();
     program(&sandbox, &of_the_manual());

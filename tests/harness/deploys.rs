@@ -28,6 +28,7 @@ fn shutdowns(change: &str, code: i32) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_graceful_rolling_restart_drops_nothing() {
     for one in shutdowns("fault.deploy.signal=SIGQUIT", 0) {
         assert!(

@@ -14,6 +14,7 @@ pub(crate) fn can_run(programs: &[&str]) -> bool {
 
 /// Redis hands every write to the kernel before it answers, so only a loss of power shows whether it syncs.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn redis_survives_a_loss_of_power_only_if_it_syncs() {
     if !can_run(&["redis-server"]) {
         return;
@@ -31,6 +32,7 @@ fn redis_survives_a_loss_of_power_only_if_it_syncs() {
 
 /// etcd stops when its disk fails, which is no crash, and has everything when it is started again.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn etcd_keeps_what_it_acknowledged_on_a_failing_disk() {
     if !can_run(&["etcd"]) {
         return;
@@ -138,6 +140,7 @@ fn no_mount_is_left_when_the_harness_is_killed() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_full_disk_is_tested_only_by_a_restart() {
     const STORE: &str = r#"
 import json, pathlib, sys

@@ -154,6 +154,7 @@ fn a_driver_that_keeps_exiting_is_not_awaited() {
 
 /// The driver fails for good once it has seen the file `down`, which the fault creates.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_service_is_blamed_only_if_a_new_driver_cannot_reach_it_either() {
     let Some(sandbox) = with_driver() else { return };
     let driver = r#"

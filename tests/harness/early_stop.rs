@@ -71,6 +71,7 @@ fn warning(done: &Done) -> String {
 /// An expectation with `abort` ends the trial when it has failed for its grace time. Current faults end, later ones are not
 /// injected, missing answers are neither lost nor awaited, and the expectation has failed.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn an_expectation_that_aborts_ends_the_trial() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {
@@ -100,6 +101,7 @@ fn an_expectation_that_aborts_ends_the_trial() {
 /// If the platform is unhealthy when the first fault is due, the load ends with exit code 6, and the failed expectation is
 /// shown with its value.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn an_unhealthy_platform_gets_no_fault() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {

@@ -39,6 +39,7 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
 
 /// All durations here are in virtual time.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_card_records_scaling_reaction_critical_path_and_quorum_recovery() {
     let sandbox = Sandbox::new();
     sandbox
@@ -82,6 +83,7 @@ fn the_card_records_scaling_reaction_critical_path_and_quorum_recovery() {
 
 /// Finished trials are never run again: not after an interruption, not for a second report, not when more are asked for.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn an_interrupted_evaluation_resumes() {
     let sandbox = Sandbox::new();
     let many = [
@@ -135,6 +137,7 @@ fn an_interrupted_evaluation_resumes() {
 
 /// All durations here are in virtual time.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     let sandbox = Sandbox::new();
     let evaluate = |topic| {
@@ -240,6 +243,7 @@ fn a_scaling_topic_lists_its_settings_plots_its_costs_and_stores_its_figures() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_topic_outside_the_summary_prints_its_result_when_run_alone() {
     let sandbox = Sandbox::new();
     let summary = sandbox

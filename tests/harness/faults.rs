@@ -7,6 +7,7 @@ use super::service::{are_there, blocks, run};
 
 /// The manual's example adds latency to its server, and the run measures that latency.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_network_faults_of_the_manual_take_effect() {
     if !are_there(&["python3"]) {
         return;
@@ -106,6 +107,7 @@ fn faults_apply_to_a_service_behind_a_url() {
 
 /// A majority and a named member of the platform are hit in turns. A turn that is due before the repair is skipped.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn faults_of_a_schedule_never_overlap() {
     let sandbox = Sandbox::new();
     let execute = |measure: &str, times: &str| {

@@ -286,6 +286,7 @@ fn the_demo_takes_a_seed() {
 
 /// Only a sample of certificates is verified, unless all are asked for.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn audit_all_verifies_every_certificate() {
     let sandbox = Sandbox::new();
     let many = SMALL

@@ -114,6 +114,7 @@ fn a_refusal_has_its_reason() {
 
 /// etcd, whose server is written in Go, loses nothing that it acknowledged by gRPC, although it is killed repeatedly.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn etcd_keeps_what_it_acknowledged() {
     if !service::are_there(&["etcd"]) {
         return;

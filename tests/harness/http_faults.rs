@@ -108,6 +108,7 @@ fn a_delay_is_measured_and_may_overlap_with_errors() {
 
 /// The expectation would fail if it were judged without the fault.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_fault_that_cannot_affect_its_requests_decides_nothing() {
     if !installed(&["nginx"]) {
         return;

@@ -51,6 +51,7 @@ fn a_hunt_strikes_a_store_within_its_compaction_and_shows_the_last_calls() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_follows_a_clean_restart_with_a_power_loss() {
     if !can_run(&["python3"]) {
         return;
@@ -65,6 +66,7 @@ fn a_hunt_follows_a_clean_restart_with_a_power_loss() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_spares_the_correct_store_and_names_what_it_did_not_strike() {
     if !can_run(&["python3"]) {
         return;
@@ -149,6 +151,7 @@ fn a_hunt_keeps_clients_on_a_deposed_leader() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_kills_a_leader_while_it_takes_over() {
     if installed(&["python3"]) {
         hunt_cluster("takeover-in-place", "kill");

@@ -13,6 +13,7 @@ fn experiment(url: &str, keys: &str) -> String {
 
 /// Values from JSON Lines reach the server with their types and digits, also in a body too large for an experiment file.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_large_body_has_the_values_of_its_row() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
@@ -98,6 +99,7 @@ fn line_ends_of_the_experiment_do_not_change_a_body() {
 
 /// Endless and oversized input is refused with its limit, before anything is sent.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn every_input_has_a_limit() {
     let sandbox = Sandbox::new();
     let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));

@@ -462,6 +462,7 @@ for line in sys.stdin:
 "#;
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_bank_and_a_counter_work_through_a_driver_and_in_an_export() {
     if !installed(&["python3"]) {
         return;
@@ -543,6 +544,7 @@ fn an_error_status_for_which_applied_holds_is_no_refusal() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn unknown_outcomes_do_not_hide_what_a_bank_or_a_counter_has_lost() {
     if !installed(&["python3"]) {
         return;

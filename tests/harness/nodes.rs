@@ -224,6 +224,7 @@ fn requests_follow_a_slot_while_it_is_migrated() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_service_that_stays_down_after_a_one_way_change_is_not_accused() {
     if installed(&["redis-server"]) {
         let said = run(

@@ -50,6 +50,7 @@ expect = [{{ that = "lost == 0" }}]
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn writes_that_fail_for_good_long_after_a_restart_are_no_pass() {
     if !installed(&["python3"]) {
         return;

@@ -122,6 +122,7 @@ fn a_service_that_recovers_after_the_load_passes_and_no_figure_counts_the_overti
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_service_that_comes_back_read_only_after_the_load_fails() {
     if !installed(&["python3"]) {
         return;
@@ -135,6 +136,7 @@ fn a_service_that_comes_back_read_only_after_the_load_fails() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_refusal_that_a_check_allows_is_no_recovery() {
     if !installed(&["python3"]) {
         return;

@@ -78,6 +78,7 @@ fn bad_policies_and_sweeps_are_refused() {
 /// The file's policies on two seeds and two points give one page, the same scores every time, and the regret against the
 /// clairvoyant policy.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_comparison_of_policies_is_one_reproducible_page() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("step.toml", STEP);

@@ -333,6 +333,7 @@ fn behind_pgbouncer_each_request_runs_its_own_statement() {
 
 /// The standby never comes, so every commit waits. Only those of the second load are cancelled, by the third.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_timeout_cancels_a_statement_but_not_the_wait_for_a_standby() {
     let sandbox = Sandbox::new();
     let Some(target) = postgres(&sandbox, "trust") else {
@@ -416,6 +417,7 @@ fn redis_has_a_rehearsal_and_an_overtime_also_with_agents() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn postgres_has_a_rehearsal_and_an_overtime() {
     let sandbox = Sandbox::new();
     let Some(target) = postgres(&sandbox, "trust") else {

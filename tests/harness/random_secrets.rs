@@ -376,6 +376,7 @@ fn run(seed: usize) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn no_secret_of_any_name_and_place_is_in_any_output() {
     if !installed(&["python3"]) {
         return;

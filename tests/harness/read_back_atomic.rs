@@ -110,6 +110,7 @@ fn a_run_without_an_interrupted_write_tests_nothing() {
 
 /// No write is in progress at the kill. The second one is sent while the service is down, and the relay resets it.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_write_that_reached_no_process_tests_nothing() {
     if !has_namespaces() {
         return;

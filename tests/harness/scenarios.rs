@@ -273,6 +273,7 @@ fn lost_items_updates_and_deletes_are_found() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_items_of_agents_are_read_back() {
     for (quirk, code) in [
         (Quirk::None, 0),

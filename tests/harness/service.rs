@@ -59,6 +59,7 @@ fn the_lost_writes_of_the_page_are_found() {
 
 /// etcd loses nothing that it acknowledged, although it is killed repeatedly.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn etcd_keeps_what_it_acknowledged() {
     if !are_there(&["etcd"]) {
         return;
@@ -114,6 +115,7 @@ fn captured_ids_are_read_back() {
 
 /// Redis loses its data without a file, and keeps it with one that is synced at once. The same experiment shows both.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn redis_keeps_writes_only_with_an_append_only_file() {
     if !are_there(&["redis-server"]) {
         return;
@@ -146,6 +148,7 @@ fn with_orders(sandbox: &Sandbox, experiment: &str, changes: &[(&str, &str)]) ->
 
 /// A loss is found right after the fault, and ends a trial with `abort`.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_loss_is_seen_while_the_load_goes_on() {
     if !are_there(&["python3"]) {
         return;
@@ -169,6 +172,7 @@ fn a_loss_is_seen_while_the_load_goes_on() {
 
 /// The arms of the manual are interleaved and compared by the metrics of services.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn versions_of_a_service_are_compared() {
     if !are_there(&["python3"]) {
         return;

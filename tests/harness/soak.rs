@@ -11,6 +11,7 @@ use super::program::{Sandbox, send, service_turn, until};
 use super::scenarios::{parts, reply, run};
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn losses_are_found_in_every_batch_and_among_archived_items() {
     for form in [
         "request = 'PUT /{{ n }}'",

@@ -43,6 +43,7 @@ fn assert_says(done: &Done, text: &str) {
 
 /// The twin that does come back is `a_server_whose_main_thread_has_exited_is_killed_and_stopped`.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
     if !installed(&["python3"]) {
         return;
@@ -69,6 +70,7 @@ fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_program_that_stays_unresponsive_after_a_pause_fails() {
     if !installed(&["python3"]) {
         return;

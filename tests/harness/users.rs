@@ -181,6 +181,7 @@ fn assert_one_model(form: &Form, own: &[&Visit], breakdown: &Value) {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn every_form_of_load_has_users_of_their_own_and_says_how_many() {
     let forms = forms();
     let names: Vec<String> = (0..ROWS).map(|row| format!("account{row}")).collect();

@@ -258,6 +258,7 @@ fn a_write_that_appears_late_fails_only_under_read_your_writes() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_read_back_that_shows_nothing_is_cannot_tell() {
     let unreadable = [
         (

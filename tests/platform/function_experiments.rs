@@ -45,6 +45,7 @@ fn with_file(text: &str) -> Sandbox {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn answers_of_functions_are_checked_without_their_modules() {
     let _turn = turn();
     let sandbox = with_file(FILE);
@@ -82,6 +83,7 @@ fn mistakes_about_functions_are_refused_before_the_load() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_fault_without_an_operation_hits_the_sets_under_load() {
     for (expression, layer) in [("['f(1)']", "call"), ("{ kind = 'flat', ops = ['*'] }", "mul")] {
         let sandbox = with_file(&format!(

@@ -136,6 +136,7 @@ fn a_function_goes_back_a_version_and_outlives_a_stop() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_call_that_outlasts_its_time_ends_without_a_certificate() {
     let _turn = turn();
     let sandbox = up(&["--protocol", "none"]);

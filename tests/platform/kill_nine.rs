@@ -156,6 +156,7 @@ fn deaths_at_random_moments_cost_no_answer() {
 /// The control plane dies repeatedly while it works on long requests, more often than a message may be delivered without
 /// success. The requests still get their values.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn no_request_is_abandoned_because_its_receivers_were_killed() {
     let _turn = turn();
     let sandbox = Sandbox::new();

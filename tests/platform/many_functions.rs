@@ -95,6 +95,7 @@ fn a_call_may_outlast_the_task_timeout_with_every_protocol() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn synthetic_functions_run_on_processes_beside_modules() {
     let _turn = turn();
     let sandbox = Sandbox::new();
@@ -116,6 +117,7 @@ fn synthetic_functions_run_on_processes_beside_modules() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn mistakes_about_synthetic_functions_name_their_cause() {
     let one = experiment("", &[(5, "1/s")]);
     for (text, cause) in [
@@ -186,6 +188,7 @@ fn rare_functions_keep_their_share_and_too_many_are_added_up() {
 
 /// Ten calls a second of 100 ms and ten of 300 ms keep four slots busy.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn policies_are_scored_on_the_functions_of_an_imported_trace() {
     let sandbox = Sandbox::new();
     sandbox.write("calls.csv", "HashApp,HashFunction,1\na,brief,100\nb,slow,100\n");

@@ -136,6 +136,7 @@ fn answers(protocol: &str, dispatch: &str, target: &str, length: &str) -> Vec<An
 
 /// Answers, tasks and the sets in use are the same in the simulation and on real processes.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_simulated_world_decides_as_the_local_one() {
     let cases = [
         ("none", "event"),

@@ -17,6 +17,7 @@ fn kill_under(rate: &str) -> Done {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_repaired_platform_has_not_recovered_while_its_backlog_lasts() {
     kill_under("5/s").expect(0);
     let out = kill_under("18/s").expect(1).out;

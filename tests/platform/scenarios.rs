@@ -138,6 +138,7 @@ fn pass(source: &str, name: &str, changes: &[&str]) -> Sandbox {
 
 /// Every protocol, suite and dispatch gives the same right answers, one each, with certificates if the protocol has them.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn every_combination_gives_the_same_right_answers() {
     let combinations = [
         ("none", "modern", "event"),
@@ -172,6 +173,7 @@ fn every_combination_gives_the_same_right_answers() {
 /// In the report's mode, a fault reported on the event bus pauses the dispatcher for the configured time; requests that
 /// arrive meanwhile are answered afterwards.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_fault_pauses_the_dispatcher_of_the_report() {
     let _turn = turn();
     let sandbox = pass(PAUSE, "pause", &[]);

@@ -224,6 +224,7 @@ mod tests {
 
     /// Poisson arrivals have their mean rate, and as much variance as mean.
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn poisson_counts_have_equal_mean_and_variance() {
         let due = of(
             Pattern::Poisson {

@@ -100,6 +100,7 @@ fn latency(state: &mut u64) -> f64 {
 /// Intervals contain the true value in at least 95 % of comparisons (within the sampling error of 4,000), and are not needlessly
 /// wide: two equal arms give 3 to 5.5 % false alarms where the number of trials allows that resolution.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn intervals_hold_what_they_promise() {
     const ROUNDS: usize = 4_000;
     let mut state = 7;

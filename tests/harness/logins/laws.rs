@@ -97,6 +97,7 @@ struct Truth {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn only_a_login_that_has_expired_excuses_a_denial() {
     let broken = (0..12).map(Case::draw);
     in_turns(

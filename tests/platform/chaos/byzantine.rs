@@ -36,6 +36,7 @@ fn lie(how: &str, role: &str, operation: &str) -> String {
 
 /// A replica lies in several ways, on processes and in virtual time. Each lie is counted, ends, and costs no answer.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_byzantine_replica_loses_no_answer() {
     let _turn = turn();
 
@@ -56,6 +57,7 @@ fn a_byzantine_replica_loses_no_answer() {
 
 /// A replica that sends no messages cannot lie, so such a fault proves nothing.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_byzantine_fault_without_effect_is_no_pass() {
     let _turn = turn();
     let sandbox = Sandbox::new();

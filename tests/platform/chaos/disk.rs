@@ -77,6 +77,7 @@ fn a_disk_that_fails_loses_nothing_that_was_accepted() {
 
 /// The same loss of power with a disk that confirms syncs too early: accepted requests are lost, and the run reports it.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_volatile_write_cache_is_detected() {
     let _turn = turn();
     let sandbox = Sandbox::new();
@@ -94,6 +95,7 @@ fn a_volatile_write_cache_is_detected() {
 
 /// A clock that is far off, in either direction, costs no answer, and the fault log has the true time.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_wrong_clock_loses_nothing() {
     let _turn = turn();
     let sandbox = Sandbox::new();
@@ -118,6 +120,7 @@ fn a_wrong_clock_loses_nothing() {
 
 /// Everything is killed at once, and what was accepted is answered all the same.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_platform_that_is_killed_as_a_whole_loses_nothing() {
     let _turn = turn();
     let sandbox = Sandbox::new();

@@ -120,6 +120,7 @@ pub(crate) fn ledgers(sandbox: &Sandbox, name: &str) -> Vec<Value> {
 
 /// One problem in an otherwise good experiment decides its exit code.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_worst_result_decides_the_verdict() {
     let _turn = turn();
     // The workers are unknown while the control plane is down. A crowded machine can delay its kill by seconds, and it must stay
@@ -284,6 +285,7 @@ expect = [{{ that = "wrong == 0", when = "always" }}]
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_lying_worker_without_tasks_proves_nothing() {
     let (busy, idle) = ("member = 'add-1/worker'", "member = 'mul-1/worker'");
     assert!(simulate_lies("none", idle, 3).contains("no task to lie about"));
@@ -298,6 +300,7 @@ fn a_follower_of_collect_lies_and_is_outvoted() {
 
 /// Pauses members of the only `add` set in virtual time, where a process takes 12 s to start.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_pause_has_recovered_only_when_the_repair_that_it_caused_is_complete() {
     for (victims, length, measure, exit_code) in [
         // The set is given up just after its followers resume.

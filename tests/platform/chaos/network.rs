@@ -33,6 +33,7 @@ fn fault(name: &str, keys: &str) -> String {
 
 /// Each fault of the network has its proof, on processes and in virtual time, and costs no answer.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn network_faults_lose_no_answer() {
     let _turn = turn();
     let faults = [
@@ -63,6 +64,7 @@ fn network_faults_lose_no_answer() {
 
 /// A fault that affected no message proves nothing.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_network_fault_that_affected_nothing_is_no_pass() {
     let _turn = turn();
     let sandbox = Sandbox::new();

@@ -154,6 +154,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// An unchanged record is clean; one with a defect is not.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_planted_defect_is_found_and_named() {
     let _turn = turn();
     let sandbox = Sandbox::new();

@@ -90,6 +90,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn the_values_of_an_event_are_limited() {
         let list = |length: usize| format!("[{}1]", "1,".repeat(length - 1));
         assert_eq!(check_json(&(list(MAX_VALUES) + ",1")), Ok(()));

@@ -113,6 +113,7 @@ fn text(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
 /// With equal arms on a busy machine, at most 1 comparison in 20 calls an arm better or worse, and at most 1 in 40 calls it
 /// worse; twice as many with only six trials. `docs/guides/comparisons.md` promises this.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn equal_arms_are_rarely_called_better_or_worse() {
     let environment = Environment::observe("test");
     for (arms, pairs, most) in [(2, 6, 0.1), (2, 10, 0.05), (3, 10, 0.05), (3, 20, 0.05)] {

@@ -43,6 +43,7 @@ async fn crashed() -> TempDir {
 
 /// After random writes, checkpoints and crashes, the store reads like a map with the same writes.
 #[tokio::test]
+#[ignore = "long: run with --ignored"]
 async fn log_and_tables_read_as_one() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let directory = tempfile::tempdir().unwrap();

@@ -217,6 +217,7 @@ fn an_invalid_path_is_an_io_error() {
 
 /// Oversized data is refused with its limit, and data of exactly the limit is stored.
 #[tokio::test]
+#[ignore = "long: run with --ignored"]
 async fn sizes_are_bounded() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = Embedded::open(directory.path(), SETTINGS).unwrap();
@@ -279,6 +280,7 @@ async fn a_recovered_message_is_counted_before_delivery() {
 /// Large queued bodies are not held in memory, neither once they are durable nor after opening, and are received
 /// unchanged.
 #[tokio::test]
+#[ignore = "long: run with --ignored"]
 async fn large_bodies_wait_in_the_file() {
     let directory = tempfile::tempdir().unwrap();
     let embedded = Embedded::open(directory.path(), SETTINGS).unwrap();

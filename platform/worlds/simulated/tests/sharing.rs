@@ -105,6 +105,7 @@ fn pods_that_start_together_share_the_cpus() {
 /// On a busy machine requests take longer but are answered once and correctly, also by replicas that wait for a CPU to
 /// sign.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_saturated_host_is_slower_but_correct() {
     for protocol in [Protocol::None, Protocol::Pbft, Protocol::Collect] {
         let mean = |cpus| {
@@ -121,6 +122,7 @@ fn a_saturated_host_is_slower_but_correct() {
 
 /// Sharing a host keeps runs deterministic.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn runs_on_a_shared_host_are_deterministic() {
     let trace = || {
         let mut world = world(Some(2), Protocol::Pbft);

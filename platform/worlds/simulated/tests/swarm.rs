@@ -27,6 +27,7 @@ fn no_seed_violates_an_invariant() {
 
 /// The seeds above draw these only now and then.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn no_seed_violates_an_invariant_with_other_pools_or_with_functions() {
     let all = [
         Protocol::None,

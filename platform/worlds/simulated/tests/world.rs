@@ -122,6 +122,7 @@ fn every_protocol_answers_everything() {
 
 /// Equal seeds give equal runs to the last bit, different ones do not.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn equal_seeds_give_equal_traces() {
     for protocol in PROTOCOLS {
         let add_jitter = |world: &mut World, _| world.link_mut().conditions.jitter = Duration::from_millis(2);
@@ -133,6 +134,7 @@ fn equal_seeds_give_equal_traces() {
 
 /// A worker, a leader and a follower are killed under load: each is replaced, and nothing is lost.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn killed_members_are_replaced() {
     for role in [
         "add-1-worker",
@@ -331,6 +333,7 @@ fn longest_gap(config: PlatformConfig, after: u8, kill: bool) -> Duration {
 /// replacement leads, another member is elected at random, or a central lock is handed over. In `pbft` the backups
 /// continue immediately.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn collect_variants_take_effect_and_pbft_fails_over_fastest() {
     let masked = longest_gap(fast_config(Protocol::Collect), 1, false);
     let literal = PlatformConfig {

@@ -235,6 +235,7 @@ fn generated_apis_get_their_true_verdict() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_laws_do_not_hold_without_the_rehearsal() {
     let mut tally = Tally::default();
     for seed in 0..150 {

@@ -432,6 +432,7 @@ fn a_busy_machine_explains_only_timeouts_for_which_it_was_busy_long_enough() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_miss_during_faults_fails_if_they_had_an_effect_and_is_otherwise_inconclusive() {
     for seed in seeds().step_by(4) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);

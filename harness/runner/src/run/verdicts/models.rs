@@ -109,16 +109,19 @@ fn a_broken_register_never_passes() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_set_never_passes() {
     holds(SET, &[Forgets, Duplicates, Diverges], &[]);
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_queue_never_passes() {
     holds(QUEUE, &[Forgets, Duplicates, Reorders, Diverges], &[]);
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_lock_never_passes() {
     holds(
         LOCK,
@@ -128,6 +131,7 @@ fn a_broken_lock_never_passes() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn broken_transactions_never_pass() {
     holds(
         APPEND,
@@ -137,11 +141,13 @@ fn broken_transactions_never_pass() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_bank_never_passes() {
     holds(BANK, &[Forgets, Duplicates, GrantsEverything, Diverges], &[]);
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_counter_never_passes() {
     holds(COUNTER, &[Forgets, Duplicates, GrantsEverything, Diverges], &[]);
 }

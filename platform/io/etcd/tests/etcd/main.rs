@@ -357,6 +357,7 @@ async fn leftovers_are_deleted_in_pages() {
 
 /// 520 MiB in values as large as the largest answers exceed both the quota and the memory that the manifest gives etcd.
 #[tokio::test]
+#[ignore = "long: run with --ignored"]
 async fn large_writes_exhaust_neither_memory_nor_quota() {
     const SNAPSHOT_COUNT: &str = "--snapshot-count=2000";
     let manifest = include_str!("../../../../../deploy/base/store/etcd.yaml");

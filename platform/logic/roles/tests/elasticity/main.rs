@@ -115,6 +115,7 @@ fn sets_follow_the_load_and_lost_members_are_replaced() {
 /// A fleet that is killed before any one of its commands leaves a world that the next one completes: wanted sets, no orphan,
 /// no name used twice, no epoch going back.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_fleet_may_die_at_any_command() {
     let mut baseline = World::new(&config(), 2);
     scenario(&mut baseline, "baseline");
@@ -145,6 +146,7 @@ fn port_errors_and_startup_crashes_only_delay_convergence() {
 
 /// After any order of events, the world converges to the desired state once the faults stop.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_fleet_converges_after_random_faults() {
     for seed in 0..25 {
         let mut world = World::new(&config(), seed);

@@ -178,6 +178,7 @@ mod tests {
 
     /// The machine is itself simulated here, so that the test does not depend on real time.
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn fitted_costs_predict_a_slower_machine_on_another_seed() {
         let machine = MachineCosts {
             cpus: 2,

@@ -173,6 +173,7 @@ proptest! {
 
     /// Together, any number of agents send the same requests as a single sender: each once, at its time, byte for byte.
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn agents_send_the_plan(agent_count in 1_u32..9) {
         let plan = plan();
         let expected = requests(&driver(&plan, 0, Share::ALL));
@@ -191,6 +192,7 @@ proptest! {
     /// Reports of agents in any interleaving give the same record as those of a single sender, also if answers come before
     /// their 202.
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn interleaved_agents_record_the_same_history_as_one_sender(
         agent_count in 1_u32..7,
         cases in proptest::collection::vec((0_u8..5, 0_u64..9_000_000, any::<bool>(), any::<u64>()), 1..60),

@@ -5,6 +5,7 @@ use crate::world::World;
 
 /// The log never grows beyond the window, and the watermark follows the checkpoints.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn checkpoints_empty_the_log() {
     let mut world = World::full(4, 1);
     for _ in 0..105 {

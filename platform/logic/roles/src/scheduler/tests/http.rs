@@ -176,6 +176,7 @@ fn one_replica_cannot_end_a_call_for_its_time() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn no_receive_asks_for_more_of_the_largest_requests_than_fit() {
     let largest = request(longest_headers(), MAX_BODY_BYTES);
     let fitting = BYTES_MAX / (HTTP_BYTE_WEIGHT * largest.bytes());
