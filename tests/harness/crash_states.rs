@@ -253,6 +253,7 @@ fn a_hunt_finds_a_crash_state_that_the_file_does_not_name_and_writes_an_experime
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_that_finds_nothing_says_what_it_covered() {
     if !can_run(&["python3"]) {
         return;

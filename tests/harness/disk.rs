@@ -187,6 +187,7 @@ fault = [{ name = "full", kind = "disk-full", at = "200ms", for = "400ms" }, RES
 
 /// PostgreSQL can take five seconds to give up after a disk error.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_slow_exit_after_a_disk_error_is_no_crash() {
     const SERVER: &str = r#"
 import http.server, os, pathlib, sys, time

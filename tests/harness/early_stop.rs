@@ -125,6 +125,7 @@ fn an_unhealthy_platform_gets_no_fault() {
 
 /// A healthy platform is not stopped. In virtual time a trial is stopped at the same instant every time, also in `replay`.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn stopping_is_repeatable_in_virtual_time() {
     let sandbox = Sandbox::new();
     let well = "\n[[expect]]\nthat = \"success_rate >= 99%\"\nwhen = \"before\"\n";

@@ -197,6 +197,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_lies_of_the_baseline_do_not_make_an_interrupted_evaluation_unsafe() {
     let sandbox = Sandbox::new();
     let mut job = sandbox.start(&["evaluate", "--only", "recovery", "--progress", "plain"]);
@@ -207,6 +208,7 @@ fn the_lies_of_the_baseline_do_not_make_an_interrupted_evaluation_unsafe() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_scaling_topic_lists_its_settings_plots_its_costs_and_stores_its_figures() {
     let sandbox = Sandbox::new();
     let arguments = ["evaluate", "--only", "scaling", "--trials", "1", "--out", "out"];

@@ -22,6 +22,7 @@ fn the_network_faults_of_the_manual_take_effect() {
 
 /// An injected delay of 50 ms adds 50 ms, an outage of two seconds is measured as two seconds, and neither loses data.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn etcd_latency_matches_the_injected_delay() {
     if !are_there(&["etcd"]) {
         return;

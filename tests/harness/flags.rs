@@ -208,6 +208,7 @@ fn message(Done { code, out, err, .. }: Done) -> (i32, String, String) {
 
 /// Every flag in the help has a row here, and its proof succeeds.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn every_flag_acts_or_is_refused() {
     let sandbox = Sandbox::new();
     sandbox.write("small.toml", SMALL);

@@ -127,6 +127,7 @@ fn etcd_keeps_what_it_acknowledged() {
 
 /// A stored run can be repeated without the files that the description of its service imports.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_run_keeps_what_its_service_imports() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();

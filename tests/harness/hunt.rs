@@ -143,6 +143,7 @@ fn hunt_cluster(bug: &str, kind: &str) -> String {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_hunt_keeps_clients_on_a_deposed_leader() {
     if installed(&["python3"]) {
         let found = hunt_cluster("frozen-lease", "pause");

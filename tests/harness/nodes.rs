@@ -188,6 +188,7 @@ fn clients_and_read_backs_leave_a_node_that_stays_dead() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn requests_follow_a_slot_while_it_is_migrated() {
     if !installed(&["redis-server", "redis-cli"]) {
         return;

@@ -44,6 +44,7 @@ fn users_keep_their_pace_and_headers_whatever_the_response() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn each_user_starts_at_its_own_time_and_returns_its_own_cookie() {
     for (form, status) in FORMS.iter().flat_map(|form| [(form, "200 OK"), (form, "500 Oh")]) {
         let visitors = AtomicU32::new(0);

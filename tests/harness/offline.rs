@@ -191,6 +191,7 @@ fn names_are_those_that_runs_can_have() {
 
 /// With `--json` there is exactly one document on standard output, however the command ends.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn json_is_one_document_whatever_happens() {
     let sandbox = Sandbox::new();
     let (small, bad) = (sandbox.write("small.toml", SMALL), sandbox.write("bad.toml", BAD));

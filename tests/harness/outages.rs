@@ -64,6 +64,7 @@ fn writes_that_fail_for_good_long_after_a_restart_are_no_pass() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_later_fault_without_effect_hides_no_outage() {
     if !installed(&["python3"]) {
         return;

@@ -204,6 +204,7 @@ fn no_command_repeats_a_secret_of_a_command_line_that_it_refuses() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_planted_secret_is_in_no_output() {
     if !installed(&["python3"]) {
         return;

@@ -252,6 +252,7 @@ fn a_page_that_answers_every_read_shows_no_corruption() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_first_page_of_a_category_or_of_a_new_account_shows_no_loss() {
     for (source, page, is_lossy, exit) in [
         ("set.list = \"{{ choice('a', 'a') }}\"", 3, false, 3),

@@ -210,6 +210,7 @@ fn a_gate_fails_the_arm_that_is_worse_and_needs_enough_trials() {
 
 /// The server accepts 20 requests per run, so 6/s holds for two seconds, but only 5/s for four.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn the_rate_that_is_found_is_confirmed_by_a_longer_run() {
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
     let server = MockServer::on("127.0.0.1:0", |request| {

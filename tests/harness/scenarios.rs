@@ -197,6 +197,7 @@ fn assert_no_secret(sandbox: &Sandbox, done: &Done) {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_correct_store_is_safe_whatever_it_does_with_sessions_and_ids() {
     let mut deletes = 0;
     for quirk in [

@@ -572,6 +572,7 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_service_that_never_serves_again_fails_and_a_slow_one_is_awaited() {
     if !installed(&["python3"]) {
         return;

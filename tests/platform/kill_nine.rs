@@ -134,6 +134,7 @@ fn an_accepted_request_survives_the_death_of_any_process() {
 
 /// The same with random times and victims, without waiting for replacements.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn deaths_at_random_moments_cost_no_answer() {
     let _turn = turn();
     let sandbox = Sandbox::new();

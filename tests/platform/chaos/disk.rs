@@ -60,6 +60,7 @@ fn run_with_effect(kind: &str) -> Option<(Sandbox, Done)> {
 
 /// Whatever the disk does, what was accepted is answered, and each fault has its proof.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_disk_that_fails_loses_nothing_that_was_accepted() {
     let _turn = turn();
     // A run for each: on a slow machine, the next fault would end the process that is to show the healing of the last.

@@ -136,6 +136,7 @@ fn md1(load: f64) -> f64 {
 
 /// Mean sojourn times of M/M/c cells agree with Erlang's formula.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn mmc_cells_agree_with_erlang() {
     for (seed, (servers, load)) in [(1, 0.5), (1, 0.8), (2, 0.7), (4, 0.6), (4, 0.85)]
         .into_iter()
@@ -153,6 +154,7 @@ fn mmc_cells_agree_with_erlang() {
 
 /// The same arrivals and service times take as long on two sets with three slots each as on six sets with one.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn slots_are_the_servers_of_an_mmc_queue() {
     let (pooled, _) = sojourn(6, 3, 0.8, WorkDistribution::Exponential, 21);
     let (separate, _) = sojourn(6, 1, 0.8, WorkDistribution::Exponential, 21);
@@ -161,6 +163,7 @@ fn slots_are_the_servers_of_an_mmc_queue() {
 
 /// Mean sojourn times of M/D/1 cells agree with the Pollaczek-Khinchine formula.
 #[test]
+#[ignore = "long: run with --ignored"]
 fn md1_cells_agree_with_pollaczek_and_khinchine() {
     for (seed, load) in [0.3, 0.6, 0.85].into_iter().enumerate() {
         let (mean, half_width) = sojourn(1, 1, load, WorkDistribution::Fixed, seed as u64 + 11);

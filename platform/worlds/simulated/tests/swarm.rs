@@ -68,6 +68,7 @@ fn a_byzantine_worker_is_blamed_until_it_is_replaced() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn no_seed_violates_an_invariant_without_a_worker() {
     for seed in 0..30 {
         let report = run(&SwarmCase::new(seed, &[Protocol::Direct]), oracle, false);

@@ -100,6 +100,7 @@ fn holds(model: &str, violations: &[Defect], refusals: &[Defect]) {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn a_broken_register_never_passes() {
     holds(
         REGISTER,

@@ -99,6 +99,7 @@ proptest! {
 
     /// The fold over tasks equals the evaluation of the tree, in every order of completion.
     #[test]
+    #[ignore = "long: run with --ignored"]
     fn the_frontier_answers_what_the_tree_evaluates_to(text in generated(), orders in any::<[u64; 4]>()) {
         let tree = parse(&text).unwrap();
         for seed in orders {
