@@ -379,7 +379,10 @@ mod tests {
             "# token = 'o1Ld7Tk3'\nheaders = { x-door = 'r3Pl4Cd8', x-shop = 's8Hp2Lk4' }\nfor = '10m30s'";
         let found = discover_unused(source, r#"[["x-shop", "s8Hp2Lk4"]]"#, "");
         assert_eq!(
-            Vec::from_iter(found.iter().map(|secret| secret.value.as_str())),
+            found
+                .iter()
+                .map(|secret| secret.value.as_str())
+                .collect::<Vec<_>>(),
             ["o1Ld7Tk3", "r3Pl4Cd8"]
         );
     }

@@ -194,7 +194,10 @@ mod tests {
                 Some(value.to_owned())
             });
             assert_eq!(
-                Vec::from_iter(found.iter().map(|secret| secret.value.as_str())),
+                found
+                    .iter()
+                    .map(|secret| secret.value.as_str())
+                    .collect::<Vec<_>>(),
                 expected,
                 "{value}"
             );

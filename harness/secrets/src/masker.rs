@@ -383,12 +383,12 @@ mod tests {
             3 => each_byte(|byte| format!("\\x{byte:02x}")),
             4 => each_byte(|byte| char::from(byte).to_string()),
             5 => format!("&#{};", u32::from(c)),
-            _ => Vec::from_iter(
-                c.encode_utf16(&mut [0; 2])
-                    .iter()
-                    .map(|unit| format!("\\u{unit:04X}")),
-            )
-            .concat(),
+            _ => c
+                .encode_utf16(&mut [0; 2])
+                .iter()
+                .map(|unit| format!("\\u{unit:04X}"))
+                .collect::<Vec<_>>()
+                .concat(),
         }
     }
 
@@ -419,7 +419,7 @@ mod tests {
                     .bytes()
                     .flat_map(|byte| masker.mask_stream(&mut held, &[byte]));
                 assert_eq!(
-                    String::from_utf8_lossy(&Vec::from_iter(streamed)),
+                    String::from_utf8_lossy(&streamed.collect::<Vec<_>>()),
                     masked,
                     "{text}"
                 );

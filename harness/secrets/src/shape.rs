@@ -130,7 +130,7 @@ mod tests {
             "hunter2000 qZrLmXwKpVtb kqzvbmxwtr ab12-cd34-ef56 4111111111111111 q7/Zr4+Lm9X".split(' ')
         {
             assert_eq!(
-                Vec::from_iter(generated_words(&format!("t=\"{token}\""))),
+                generated_words(&format!("t=\"{token}\"")).collect::<Vec<_>>(),
                 [token]
             );
         }
