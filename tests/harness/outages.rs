@@ -109,6 +109,7 @@ expect = [{{ that = "success_rate >= 90%" }}]
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
 fn users_who_wait_for_a_deadlocked_service_are_no_pass() {
     let _turn = service_turn();
     for (requests, code, state) in [(20, 1, "violated"), (u32::MAX, 0, "held")] {
