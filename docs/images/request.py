@@ -48,7 +48,7 @@ def steps(trial):
     requests = [line["op"] for line in lines(trial / "history.jsonl.zst") if "op" in line]
     asked = [op for op in requests if op["expression"] == EXPRESSION and op["fate"] == "ok"]
     if not asked:
-        sys.exit(f"error: this run has no answer to {EXPRESSION}; play `tally run smoke`")
+        sys.exit(f"error: this run has no answer to {EXPRESSION}; run `tally run smoke`")
     op = sorted(asked, key=lambda op: op["done"] - op["intended"])[len(asked) // 2]
     tasks = next(answer["tasks"] for answer in answers if answer["n"] == op["n"])
 
