@@ -21,6 +21,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("rcgen", &["tally-listen"]),
     ("tokio-rustls", &["tally-listen"]),
     ("wasmi", &["tally-wasm"]),
+    ("wasmparser", &["tally-wasm"]),
     ("redb", &["tally-embedded"]),
     ("prost", &["tally-wire", "tally-etcd"]),
     (
@@ -69,7 +70,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
         &["tally-clients", "tally-platform-target", "tally-proxy"],
     ),
     // The clients need it for streams, whose events `ruzstd` would hold back.
-    ("zstd", &["tally-clients", "tally-history"]),
+    ("zstd", &["tally-clients", "tally-history", "tally-wasm"]),
     ("ruzstd", &["tally-clients"]),
     ("flate2", &["tally-clients"]),
     ("rustls", &["tally-clients"]),

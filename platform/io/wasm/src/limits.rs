@@ -5,8 +5,12 @@ use std::time::Duration;
 use wasmi::ResourceLimiter;
 use wasmi::errors::{LimiterError, MemoryError, TableError};
 
-/// The fuel of a call. The engine charges about one unit for each instruction.
+/// The fuel of a call. An instruction that runs costs at most one unit; see [`crate::metering`].
 pub(crate) const FUEL_PER_CALL: u64 = 1_000_000_000;
+/// The fuel for loading a handler, which compiles it and all that it imports.
+pub(crate) const LOAD_FUEL: u64 = 20 * FUEL_PER_CALL;
+/// The CPU time for loading a handler. Its fuel usually ends first.
+pub(crate) const LOAD_CPU_TIME: Duration = Duration::from_mins(3);
 /// The fuel of a brief call, which is one by `Program::call_briefly`.
 pub(crate) const BRIEF_FUEL: u64 = FUEL_PER_CALL / 25;
 /// The CPU time of a brief call.
@@ -21,11 +25,24 @@ pub(crate) const FUEL_PER_SYSCALL: u64 = 500;
 /// The price of bulk memory instructions, chosen so that a unit of fuel takes about as long as in other instructions.
 pub(crate) const BYTES_COPIED_PER_FUEL: u32 = 8;
 pub(crate) const MAX_MEMORY_BYTES: usize = 64 << 20;
+/// The unit in which a guest's memory grows.
+pub(crate) const PAGE_BYTES: usize = 64 << 10;
 pub(crate) const MAX_CALL_DEPTH: usize = 10_000;
 /// Bytes of the locals and operands of all frames.
 pub(crate) const MAX_STACK_BYTES: usize = 4 << 20;
 /// Bytes of standard error that are kept.
 pub(crate) const MAX_STDERR_BYTES: usize = 2 << 10;
+/// The same while a handler loads. That text is only shown to its author, and never stored.
+pub(crate) const MAX_LOAD_STDERR_BYTES: usize = 64 << 10;
+/// Bytes of a handler's files, and likewise of its interpreter's library.
+pub(crate) const MAX_BUNDLE_BYTES: usize = 32 << 20;
+/// Files and directories of a handler, and likewise of its interpreter's library.
+pub(crate) const MAX_BUNDLE_ENTRIES: usize = 10_000;
+pub(crate) const MAX_FILES: usize = 2 * MAX_BUNDLE_ENTRIES;
+pub(crate) const MAX_PATH_BYTES: usize = 1_024;
+pub(crate) const MAX_OPEN_FILES: usize = 256;
+/// Bytes of an unpacked image: a full memory, and files with their paths.
+pub(crate) const MAX_IMAGE_BYTES: usize = MAX_MEMORY_BYTES + 2 * MAX_BUNDLE_BYTES;
 const MAX_TABLES: usize = 4;
 const MAX_TABLE_ELEMENTS: usize = 200_000;
 

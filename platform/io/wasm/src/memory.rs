@@ -43,6 +43,23 @@ impl<'a> Memory<'a> {
         self.write(address, &(size as u32).to_le_bytes())
     }
 
+    /// Fills the buffers of an array of `iovec` from `source`, and returns how many bytes they took.
+    pub(crate) fn scatter(
+        &mut self,
+        array_address: usize,
+        count: usize,
+        source: &[u8],
+    ) -> Result<usize, OutOfBounds> {
+        let mut position = 0;
+        for index in 0..count {
+            let (address, capacity) = self.read_iovec(array_address, index)?;
+            let end = source.len().min(position + capacity);
+            self.write(address, &source[position..end])?;
+            position = end;
+        }
+        Ok(position)
+    }
+
     /// The address and length in one element of an array of `iovec`.
     pub(crate) fn read_iovec(
         &mut self,

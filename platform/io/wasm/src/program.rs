@@ -1,8 +1,6 @@
-//! Compiles a module, and runs it in a new instance for each call.
-//!
-//! The running module is the guest. Its work is metered in fuel, about one unit per instruction. The engine's store gets the
-//! fuel in portions from a reserve: whenever a portion runs out, the guest pauses and its time limits are checked.
+//! Runs a compiled module in a new instance for each call, and turns the guest's end into an outcome.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
@@ -10,44 +8,32 @@ use tally_expression::{Call, outcome_of_result};
 use tally_model::function::{FORBIDDEN_CHARACTERS, Variables};
 use tally_model::http::HttpResponse;
 use tally_model::{Failure, Outcome};
-use wasmi::{
-    Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, ExternType, Func, Linker,
-    Module, ResumableCall, Store, TrapCode, Val, ValType,
-};
+use wasmi::{Error, ExternType, Linker, Memory, Module, Store, TrapCode};
 
 use crate::cgi::parse_response;
+use crate::engine::{self, BadModule, Guest, LimitExceeded, refuel, run_with_pauses};
+use crate::files::Files;
+use crate::image::{DamagedImage, Image};
 use crate::limits::{
-    BRIEF_CPU_TIME, BRIEF_FUEL, BYTES_COPIED_PER_FUEL, FUEL_PER_CALL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL,
-    Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, WALL_TIME_PER_CPU_TIME,
+    BRIEF_CPU_TIME, BRIEF_FUEL, FUEL_PER_CALL, LOAD_CPU_TIME, LOAD_FUEL, Limiter, MAX_LOAD_STDERR_BYTES,
+    MAX_MEMORY_BYTES, MAX_STDERR_BYTES, PAGE_BYTES, WALL_TIME_PER_CPU_TIME,
 };
-use crate::memory::Memory;
-use crate::start_section::{START_EXPORT, with_start_exported};
-use crate::variables::{MODULE_HEADER, mask_values, variables_of};
-use crate::wasi::{Parameters, Process, Stop, Syscall, find_syscall};
+use crate::start_section::START_EXPORT;
+use crate::variables::{mask_values, variables_of};
+use crate::wasi::Process;
 
-const WASI_MODULE: &str = "wasi_snapshot_preview1";
-const PAGE_BYTES: usize = 64 << 10;
+/// What a call runs, as far as the module exports it.
+const CALL_EXPORTS: [&str; 2] = [START_EXPORT, "_start"];
+/// What an interpreter runs to load a handler.
+const LOAD_EXPORTS: [&str; 2] = ["_initialize", "tally_load"];
 
-/// Why bytes cannot be a function.
+/// A handler did not load.
 #[derive(Debug, thiserror::Error)]
-pub enum BadModule {
-    /// The bytes lack the header of a core module.
-    #[error(
-        "this is not a WebAssembly module; build the program for WASI preview 1 (wasip1), not as a component"
-    )]
-    NotAModule,
-    /// The engine refuses the module.
-    #[error("the module is invalid, or uses an unsupported feature such as SIMD or threads: {0:.300}")]
-    Invalid(String),
-    /// The module needs something from its host that is not WASI.
-    #[error("the module imports `{0:.100}`, which is no function of WASI preview 1")]
-    Import(String),
-    /// The module is a library.
-    #[error("the module is not a WASI command: it must export `_start` and `memory`")]
-    NotACommand,
-    /// The initial memory exceeds the limit, so no call could start.
-    #[error("the module starts with more than {} MiB of memory", MAX_MEMORY_BYTES >> 20)]
-    Memory,
+#[error("{}", format!("the handler did not load: it {cause}\n{stderr}").trim_end())]
+pub struct LoadFailure {
+    cause: String,
+    /// With the variables' values masked.
+    stderr: String,
 }
 
 /// The call has no outcome, and must be repeated.
@@ -66,28 +52,11 @@ pub struct Completion {
     pub log: String,
 }
 
-/// A limit that the host enforces, not the engine.
-#[derive(Debug, thiserror::Error)]
-enum LimitExceeded {
-    #[error("wrote more than {} KiB to standard output", .0 >> 10)]
-    Output(usize),
-    #[error("was stopped for its time")]
-    Time,
-}
-
-impl wasmi::errors::HostError for LimitExceeded {}
-
-struct Guest {
-    process: Process,
-    limiter: Limiter,
-    /// The fuel that is left besides that in the store.
-    reserve_fuel: u64,
-}
-
 /// A compiled WASI command. Each has its own engine, because an engine never frees code.
 pub struct Program {
     module: Module,
     linker: Linker<Guest>,
+    image: Option<Image>,
     variables: Variables,
 }
 
@@ -103,34 +72,45 @@ impl Program {
     /// # Errors
     /// If it is not a WASI preview 1 command.
     pub fn compile(bytes: &[u8]) -> Result<Self, BadModule> {
-        if !bytes.starts_with(MODULE_HEADER) {
-            return Err(BadModule::NotAModule);
-        }
-        let compile = |bytes: &[u8]| {
-            Module::new(&new_engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))
-        };
-        // The module is validated as it was given, because rewriting it could hide an invalid `start` section.
-        let mut module = compile(bytes)?;
-        if let Some(rewritten) = with_start_exported(bytes) {
-            drop(module);
-            module = compile(&rewritten)?;
-        }
-        let linker = link(&module)?;
+        let module = engine::compile(bytes)?;
+        let image = Image::of_module(bytes).map_err(|DamagedImage| BadModule::Image)?;
+        Self::link(module, image, variables_of(bytes))
+    }
 
-        match module.get_export("_start") {
-            Some(ExternType::Func(start)) if start.params().is_empty() && start.results().is_empty() => {}
-            _ => return Err(BadModule::NotACommand),
+    /// Compiles an interpreter, for [`Self::load`].
+    pub(crate) fn compile_interpreter(
+        bytes: &[u8],
+        files: Arc<Files>,
+        variables: &Variables,
+    ) -> Result<Self, BadModule> {
+        let module = engine::compile(bytes)?;
+        if !LOAD_EXPORTS.iter().all(|name| exports_procedure(&module, name)) {
+            return Err(BadModule::NotAnInterpreter);
         }
-        let Some(ExternType::Memory(memory)) = module.get_export("memory") else {
-            return Err(BadModule::NotACommand);
+        Self::link(module, Some(Image::of_files(files)), variables.clone())
+    }
+
+    fn link(module: Module, image: Option<Image>, variables: Variables) -> Result<Self, BadModule> {
+        let linker = engine::link(&module)?;
+        let memory = match module.get_export("memory") {
+            Some(ExternType::Memory(memory)) if exports_procedure(&module, "_start") => memory,
+            _ => return Err(BadModule::NotACommand),
         };
-        if memory.minimum() > (MAX_MEMORY_BYTES / PAGE_BYTES) as u64 {
+        let memory_bytes = memory.minimum() as usize * PAGE_BYTES;
+        if memory_bytes > MAX_MEMORY_BYTES {
             return Err(BadModule::Memory);
+        }
+        if image
+            .as_ref()
+            .is_some_and(|image| image.memory_bytes() > memory_bytes)
+        {
+            return Err(BadModule::Image);
         }
         Ok(Self {
             module,
             linker,
-            variables: variables_of(bytes),
+            image,
+            variables,
         })
     }
 
@@ -154,18 +134,24 @@ impl Program {
         (!is_unfinished).then_some(completion)
     }
 
-    fn run(&self, call: &Call, fuel: u64, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
-        let guest = Guest {
-            process: Process::new(call, &self.variables),
-            limiter: Limiter::default(),
-            reserve_fuel: fuel,
-        };
-        let mut store = Store::new(self.module.engine(), guest);
-        store.limiter(|guest| &mut guest.limiter);
+    /// Lets an interpreter load the handler that `call` names, and returns its memory. That is all of its state, because it has
+    /// returned from every function.
+    pub(crate) fn load(&self, call: &Call) -> Result<Vec<u8>, LoadFailure> {
+        let mut store = self.new_store(call, LOAD_FUEL, MAX_LOAD_STDERR_BYTES);
+        match self.run_guest(&mut store, LOAD_EXPORTS, LOAD_CPU_TIME) {
+            Ok(memory) => Ok(memory.data(&store).to_vec()),
+            Err(error) => Err(LoadFailure {
+                cause: failure_and_cause(&error, LOAD_FUEL).1 + &memory_remark(&store.data().limiter),
+                stderr: self.stderr_of(&store.data().process),
+            }),
+        }
+    }
 
+    fn run(&self, call: &Call, fuel: u64, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
+        let mut store = self.new_store(call, fuel, MAX_STDERR_BYTES);
         // The engine reports every `proc_exit` as an error, even with status 0.
         let error = self
-            .run_guest(&mut store, cpu_time)
+            .run_guest(&mut store, CALL_EXPORTS, cpu_time)
             .err()
             .filter(|error| error.i32_exit_status() != Some(0));
         let guest = store.into_data();
@@ -174,10 +160,9 @@ impl Program {
             return Err(HostOutOfMemory);
         }
 
-        let stderr = mask_values(&guest.process.stderr, MAX_STDERR_BYTES, &self.variables);
-        let stderr = String::from_utf8_lossy(stderr.trim_ascii()).replace(FORBIDDEN_CHARACTERS, "\u{fffd}");
+        let stderr = self.stderr_of(&guest.process);
         let result = match error {
-            Some(error) => Err(failure_and_cause(&error)),
+            Some(error) => Err(failure_and_cause(&error, FUEL_PER_CALL)),
             None => read_output(call, &guest.process.stdout).map_err(|cause| (Failure::BadOutput, cause)),
         };
         Ok(match result {
@@ -190,7 +175,25 @@ impl Program {
         })
     }
 
-    fn run_guest(&self, store: &mut Store<Guest>, cpu_time: Duration) -> Result<(), Error> {
+    fn new_store(&self, call: &Call, fuel: u64, max_stderr_bytes: usize) -> Store<Guest> {
+        let files = self.image.as_ref().map(|image| Arc::clone(&image.files));
+        let guest = Guest {
+            process: Process::new(call, &self.variables, files, max_stderr_bytes),
+            limiter: Limiter::default(),
+            reserve_fuel: fuel,
+        };
+        let mut store = Store::new(self.module.engine(), guest);
+        store.limiter(|guest| &mut guest.limiter);
+        store
+    }
+
+    /// Runs the exports in turn in a new instance, and returns its memory.
+    fn run_guest(
+        &self,
+        store: &mut Store<Guest>,
+        exports: [&str; 2],
+        cpu_time: Duration,
+    ) -> Result<Memory, Error> {
         let cpu_deadline = thread_cpu_time().saturating_add(cpu_time);
         let started = Instant::now();
         let wall_time = cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME);
@@ -198,44 +201,33 @@ impl Program {
 
         refuel(store, 0)?;
         let instance = self.linker.instantiate_and_start(&mut *store, &self.module)?;
-        for name in [START_EXPORT, "_start"] {
+        let memory = instance
+            .get_memory(&*store, "memory")
+            .ok_or(TrapCode::MemoryOutOfBounds)?;
+        if let Some(image) = &self.image {
+            image.restore(memory.data_mut(&mut *store));
+        }
+        for name in exports {
             if let Some(function) = instance.get_func(&*store, name) {
                 run_with_pauses(store, function, &is_overdue)?;
             }
         }
-        Ok(())
+        Ok(memory)
+    }
+
+    /// Standard error as text, without the variables' values.
+    fn stderr_of(&self, process: &Process) -> String {
+        let masked = mask_values(&process.stderr, process.max_stderr_bytes, &self.variables);
+        String::from_utf8_lossy(masked.trim_ascii()).replace(FORBIDDEN_CHARACTERS, "\u{fffd}")
     }
 }
 
-fn run_with_pauses(
-    store: &mut Store<Guest>,
-    function: Func,
-    is_overdue: &dyn Fn() -> bool,
-) -> Result<(), Error> {
-    let mut state = function.call_resumable(&mut *store, &[], &mut [])?;
-    loop {
-        let paused = match state {
-            ResumableCall::Finished => return Ok(()),
-            ResumableCall::HostTrap(trap) => return Err(trap.into_host_error()),
-            ResumableCall::OutOfFuel(paused) => paused,
-        };
-        refuel(store, paused.required_fuel())?;
-        if is_overdue() {
-            return Err(Error::host(LimitExceeded::Time));
-        }
-        state = paused.resume(&mut *store, &mut [])?;
-    }
-}
-
-/// Gives the store its fuel until the next pause, which is at least `required`.
-fn refuel(store: &mut Store<Guest>, required: u64) -> Result<(), Error> {
-    let remaining_fuel = store.get_fuel()? + store.data().reserve_fuel;
-    if remaining_fuel < required {
-        return Err(TrapCode::OutOfFuel.into());
-    }
-    let portion = remaining_fuel.min(required.saturating_add(FUEL_PER_PAUSE));
-    store.data_mut().reserve_fuel = remaining_fuel - portion;
-    store.set_fuel(portion)
+/// Whether the module exports a function of this name, without parameters and results.
+fn exports_procedure(module: &Module, name: &str) -> bool {
+    matches!(
+        module.get_export(name),
+        Some(ExternType::Func(function)) if function.params().is_empty() && function.results().is_empty()
+    )
 }
 
 /// Unlike the wall clock, it does not advance while other work has the CPU.
@@ -258,95 +250,7 @@ fn read_output(call: &Call, stdout: &[u8]) -> Result<(Outcome, Option<HttpRespon
     }
 }
 
-/// Nothing may carry over from one call to the next: with lazy compilation the first one would pay fuel for it.
-fn new_engine() -> Engine {
-    let mut config = Config::default();
-    config
-        .compilation_mode(CompilationMode::Eager)
-        .set_max_cached_stacks(0)
-        .consume_fuel(true)
-        .fuel_cost(CustomFuelCosts {
-            bytes_copied_per_fuel: BYTES_COPIED_PER_FUEL,
-            fuel_per_bytes_translated: 0,
-            fuel_per_bytes_validated: 0,
-        })
-        .set_max_recursion_depth(MAX_CALL_DEPTH)
-        .set_max_stack_height(MAX_STACK_BYTES)
-        .wasm_multi_memory(false)
-        .ignore_custom_sections(true);
-    Engine::new(&config)
-}
-
-fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
-    /// As many as `path_open` has. More would make a WASI call take longer than its fuel pays for.
-    const MAX_PARAMETERS: usize = 9;
-    let mut linker = Linker::new(module.engine());
-    // Go imports some functions twice.
-    linker.allow_shadowing(true);
-
-    for import in module.imports() {
-        let signature = import.ty().func().filter(|signature| {
-            import.module() == WASI_MODULE
-                && signature.params().len() <= MAX_PARAMETERS
-                && matches!(signature.results(), [] | [ValType::I32])
-        });
-        let Some(signature) = signature else {
-            return Err(BadModule::Import(format!(
-                "{}.{}",
-                import.module(),
-                import.name()
-            )));
-        };
-
-        let syscall = find_syscall(import.name());
-        linker
-            .func_new(
-                WASI_MODULE,
-                import.name(),
-                signature.clone(),
-                move |caller, values, results| {
-                    // The only result is the `errno`; `proc_exit` has none.
-                    results.fill(Val::I32(run_syscall(syscall, caller, values)?));
-                    Ok(())
-                },
-            )
-            .map_err(|error| BadModule::Invalid(error.to_string()))?;
-    }
-    Ok(linker)
-}
-
-/// Carries out a WASI call, charges its fuel, and returns its `errno`.
-fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Result<i32, Error> {
-    let mut parameters = Parameters::default();
-    for (parameter, value) in parameters.iter_mut().zip(values) {
-        // Parameters are unsigned. No supported call reads a 64-bit one, so those become 0.
-        *parameter = value.i32().unwrap_or(0) as u32 as usize;
-    }
-
-    let exported = caller.get_export("memory").and_then(Extern::into_memory);
-    let (bytes, guest) = exported
-        .ok_or(TrapCode::MemoryOutOfBounds)?
-        .data_and_store_mut(&mut caller);
-    let mut memory = Memory::new(bytes);
-    let result = syscall(&mut guest.process, &mut memory, parameters);
-
-    let cost = FUEL_PER_SYSCALL + memory.bytes_touched;
-    let fuel = caller.get_fuel()?;
-    // The cost is paid from the store's fuel first, and the rest from the reserve.
-    let shortfall = cost.saturating_sub(fuel);
-    let reserve = caller.data().reserve_fuel.checked_sub(shortfall);
-    caller.data_mut().reserve_fuel = reserve.ok_or(TrapCode::OutOfFuel)?;
-    caller.set_fuel(fuel.saturating_sub(cost))?;
-
-    match result {
-        Ok(()) => Ok(0),
-        Err(Stop::Errno(errno)) => Ok(errno),
-        Err(Stop::Exit(status)) => Err(Error::i32_exit(status)),
-        Err(Stop::OutputTooLarge(limit)) => Err(Error::host(LimitExceeded::Output(limit))),
-    }
-}
-
-fn failure_and_cause(error: &Error) -> (Failure, String) {
+fn failure_and_cause(error: &Error, fuel: u64) -> (Failure, String) {
     if let Some(status) = error.i32_exit_status() {
         return (Failure::Exit, format!("exited with status {status}"));
     }
@@ -361,10 +265,7 @@ fn failure_and_cause(error: &Error) -> (Failure, String) {
     match error.as_trap_code() {
         Some(TrapCode::OutOfFuel) => (
             Failure::OutOfFuel,
-            format!(
-                "ran for more than {} million instructions",
-                FUEL_PER_CALL / 1_000_000
-            ),
+            format!("ran for more than {} million instructions", fuel / 1_000_000),
         ),
         Some(trap) => (Failure::Trap, format!("trapped: {trap}")),
         // The engine's own message may name handles, which differ between replicas.
@@ -375,6 +276,17 @@ fn failure_and_cause(error: &Error) -> (Failure, String) {
     }
 }
 
+/// What to add to the cause of a failure if the guest was refused memory, which it may not have said itself.
+fn memory_remark(limiter: &Limiter) -> String {
+    if !limiter.has_refused_memory {
+        return String::new();
+    }
+    format!(
+        ", after it asked for more than {} MiB of memory",
+        MAX_MEMORY_BYTES >> 20
+    )
+}
+
 fn failed_completion(
     call: &Call,
     failure: Failure,
@@ -382,13 +294,7 @@ fn failed_completion(
     limiter: &Limiter,
     stderr: &str,
 ) -> Completion {
-    let mut detail = format!("`{}` {cause}", call.name);
-    if limiter.has_refused_memory {
-        detail += &format!(
-            ", after it asked for more than {} MiB of memory",
-            MAX_MEMORY_BYTES >> 20
-        );
-    }
+    let mut detail = format!("`{}` {cause}{}", call.name, memory_remark(limiter));
     let log = format!("{stderr}\ntally: {detail}").trim_start().to_owned();
 
     // The clients of a web service do not get to see its standard error.

@@ -1,6 +1,7 @@
 //! Guests that behave, and guests that reach each limit.
 
 mod guest;
+mod handlers;
 
 use std::time::Duration;
 

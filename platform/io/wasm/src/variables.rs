@@ -5,11 +5,11 @@
 
 use tally_model::function::{MAX_VARIABLE_BYTES, Variables};
 
+use crate::binary::MODULE_HEADER;
+
 /// Random bytes that are never shown.
 pub type Salt = [u8; 32];
 
-/// The magic number and the version of the binary format.
-pub(crate) const MODULE_HEADER: &[u8] = b"\0asm\x01\0\0\0";
 /// The id of a custom section, its size in LEB128, and its name after its length.
 const SECTION_HEADER: &[u8] = b"\0\xb0\x20\x0ftally.variables";
 // The size in the header (`b0 20` in LEB128) must equal the length of what follows the 3 bytes of id and size.

@@ -1,15 +1,19 @@
-//! WASI preview 1 with three streams, an environment, a virtual clock and seeded randomness. Numbers and layouts are those of
-//! `wasi/api.h` in wasi-libc.
+//! WASI preview 1 with three streams, an environment, a virtual clock, seeded randomness and read-only files. Numbers and layouts
+//! are those of `wasi/api.h` in wasi-libc.
+
+mod file_system;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use tally_expression::Call;
 use tally_model::function::{MAX_OUTPUT_BYTES, MAX_VARIABLE_BYTES, Variables};
 use tally_model::http::{MAX_BODY_BYTES, MAX_HEAD_BYTES};
 
 use crate::cgi::meta_variables;
-use crate::limits::MAX_STDERR_BYTES;
+use crate::files::Files;
 use crate::memory::{Memory, OutOfBounds};
+use file_system::{FileSyscall, FileSystem};
 
 /// Where the clocks of a call without an HTTP request start: 2000-01-01 in nanoseconds since 1970. Go refuses a clock that reads 0.
 const START_TIME: u64 = 946_684_800_000_000_000;
@@ -53,13 +57,45 @@ impl From<OutOfBounds> for Stop {
     }
 }
 
-/// The first parameters of a call; no supported call needs more, or one of 64 bits.
-pub(crate) type Parameters = [usize; 4];
+/// As many as `path_open` has. More would make a WASI call take longer than its fuel pays for.
+pub(crate) const MAX_PARAMETERS: usize = 9;
 
-pub(crate) type Syscall = fn(&mut Process, &mut Memory<'_>, Parameters) -> Result<(), Stop>;
+/// The parameters of a call, each in 32 bits.
+pub(crate) type Parameters = [usize; MAX_PARAMETERS];
+
+type ProcessSyscall = fn(&mut Process, &mut Memory<'_>, Parameters) -> Result<(), Stop>;
 
 /// The implementation of an import. A guest may import anything of WASI, and gets an error from what is not supported.
-pub(crate) fn find_syscall(name: &str) -> Syscall {
+#[derive(Clone, Copy)]
+pub(crate) struct Syscall {
+    on_file: Option<FileSyscall>,
+    otherwise: ProcessSyscall,
+}
+
+impl Syscall {
+    pub(crate) fn named(name: &str) -> Self {
+        Self {
+            on_file: FileSystem::find_syscall(name),
+            otherwise: find_syscall(name),
+        }
+    }
+
+    pub(crate) fn run(
+        self,
+        process: &mut Process,
+        memory: &mut Memory<'_>,
+        parameters @ [fd, ..]: Parameters,
+    ) -> Result<(), Stop> {
+        match (self.on_file, &mut process.file_system) {
+            (Some(on_file), Some(file_system)) if fd >= file_system::ROOT => {
+                on_file(file_system, memory, parameters)
+            }
+            _ => (self.otherwise)(process, memory, parameters),
+        }
+    }
+}
+
+fn find_syscall(name: &str) -> ProcessSyscall {
     match name {
         "args_sizes_get" => |process, memory, parameters| write_sizes(&process.argv, memory, parameters),
         "args_get" => |process, memory, parameters| write_strings(&process.argv, memory, parameters),
@@ -73,7 +109,7 @@ pub(crate) fn find_syscall(name: &str) -> Syscall {
         "clock_res_get" => {
             |_, memory, [clock, result_address, ..]| write_time(memory, clock, result_address, TICK_NANOS)
         }
-        "clock_time_get" => |process, memory, [clock, _, result_address, _]| {
+        "clock_time_get" => |process, memory, [clock, _, result_address, ..]| {
             process.now = process.now.saturating_add(TICK_NANOS);
             write_time(memory, clock, result_address, process.now)
         },
@@ -144,18 +180,26 @@ pub(crate) struct Process {
     stdin_position: usize,
     pub(crate) stdout: Vec<u8>,
     max_stdout_bytes: usize,
-    /// Standard error. It may exceed [`MAX_STDERR_BYTES`], so that a variable's value that straddles the limit can
+    /// Standard error. It may exceed `max_stderr_bytes`, so that a variable's value that straddles the limit can
     /// still be masked.
     pub(crate) stderr: Vec<u8>,
+    pub(crate) max_stderr_bytes: usize,
     /// By file descriptor: standard input, output and error.
     is_open: [bool; 3],
+    /// Only a module with an image has files.
+    file_system: Option<FileSystem>,
     /// The virtual clock, in nanoseconds since 1970.
     now: u64,
     random: blake3::OutputReader,
 }
 
 impl Process {
-    pub(crate) fn new(call: &Call, variables: &Variables) -> Self {
+    pub(crate) fn new(
+        call: &Call,
+        variables: &Variables,
+        files: Option<Arc<Files>>,
+        max_stderr_bytes: usize,
+    ) -> Self {
         let argv: Vec<String> = std::iter::once(&call.name)
             .chain(&call.arguments)
             .map(|word| format!("{word}\0"))
@@ -197,7 +241,9 @@ impl Process {
             stdout: Vec::new(),
             max_stdout_bytes,
             stderr: Vec::new(),
+            max_stderr_bytes,
             is_open: [true; 3],
+            file_system: files.map(FileSystem::new),
             now,
             random: seed.finalize_xof(),
         }
@@ -214,32 +260,28 @@ impl Process {
     fn fd_read(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, iovecs_address, count, result_address]: Parameters,
+        [fd, iovecs_address, count, result_address, ..]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         if fd != STDIN {
             return Err(BADF);
         }
 
-        let start = self.stdin_position;
-        for index in 0..count.min(MAX_ELEMENTS) {
-            let (address, capacity) = memory.read_iovec(iovecs_address, index)?;
-            let end = self.stdin.len().min(self.stdin_position + capacity);
-            memory.write(address, &self.stdin[self.stdin_position..end])?;
-            self.stdin_position = end;
-        }
-        Ok(memory.write_size(result_address, self.stdin_position - start)?)
+        let rest = &self.stdin[self.stdin_position..];
+        let read = memory.scatter(iovecs_address, count.min(MAX_ELEMENTS), rest)?;
+        self.stdin_position += read;
+        Ok(memory.write_size(result_address, read)?)
     }
 
     fn fd_write(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, iovecs_address, count, result_address]: Parameters,
+        [fd, iovecs_address, count, result_address, ..]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
             STDOUT => (&mut self.stdout, self.max_stdout_bytes),
-            STDERR => (&mut self.stderr, MAX_STDERR_BYTES + MAX_VARIABLE_BYTES),
+            STDERR => (&mut self.stderr, self.max_stderr_bytes + MAX_VARIABLE_BYTES),
             _ => return Err(BADF),
         };
 
@@ -280,7 +322,7 @@ impl Process {
     fn poll_oneoff(
         &mut self,
         memory: &mut Memory<'_>,
-        [subscriptions_address, events_address, count, result_address]: Parameters,
+        [subscriptions_address, events_address, count, result_address, ..]: Parameters,
     ) -> Result<(), Stop> {
         if count > MAX_ELEMENTS {
             return Err(INVAL);

@@ -1,24 +1,32 @@
 //! `tally deploy` and `tally functions`: the life cycle of users' functions.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
 use serde_json::json;
 use tally_history::utc_time;
 use tally_model::function::{Function, LogEntry, Variables};
 use tally_model::http::PATH_PREFIX;
 use tally_output::{Exit, Output};
+use tally_wasm::{Deployment, ReadError, read_function};
 
 use crate::args::{Deploy, Functions};
 use crate::gateway;
 
 const NO_PLATFORM_HELP: &str = "start one with `tally up`, or name one with --gateway";
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
     let variables = read_variables(&args.env).map_err(|problem| {
         output.error(&problem, None);
         Exit::BadInput
     })?;
-    let module = tally_wasm::read_module(&args.module).map_err(|error| {
+    let module = read_with_progress(args, &variables, output).map_err(|error| {
         output.error(&format!("{}: {error}", args.module.display()), None);
-        Exit::BadInput
+        match error {
+            ReadError::MissingInterpreter(_) | ReadError::BadInterpreter { .. } => Exit::Environment,
+            _ => Exit::BadInput,
+        }
     })?;
     let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
 
@@ -50,6 +58,32 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
         _ => output.note(&format!("next: tally calc '{}(\"ARGUMENT\")'", function.name)),
     }
     Ok(Exit::Pass)
+}
+
+/// A handler with large dependencies takes a while to load.
+fn read_with_progress(args: &Deploy, variables: &Variables, output: &Output) -> Result<Vec<u8>, ReadError> {
+    let deployment = Deployment {
+        name: &args.name,
+        is_http: args.http,
+        variables,
+    };
+    let mut progress = None;
+    std::thread::scope(|scope| {
+        // Nothing is sent: the channel closes when the thread ends.
+        let (running, ended) = mpsc::sync_channel::<()>(0);
+        let reader = scope.spawn(move || {
+            let _running = running;
+            read_function(&args.module, &deployment)
+        });
+        while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            progress
+                .get_or_insert_with(|| output.progress())
+                .tick(&format!("loading {}", args.module.display()));
+        }
+        reader
+            .join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }
 
 /// The variables of `--env`. An argument may be a misplaced secret, so an error names it by its position.

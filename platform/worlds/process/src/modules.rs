@@ -9,7 +9,7 @@ use tally_model::NodeId;
 use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
-use tally_wasm::version_of;
+use tally_wasm::{image_bytes, version_of};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, broadcast};
 
 use crate::guests::Module;
@@ -17,9 +17,10 @@ use crate::registry::CHUNK_BYTES;
 
 /// The most cached modules.
 const MAX_CACHED: usize = 256;
-/// Bytes of all modules that are being compiled, cached or called: two of the largest with their variables. Compiled code
-/// takes up to twelve times as many.
+/// Bytes of all modules that are being compiled, cached or called: two of the largest with their variables.
 const MAX_RESIDENT_BYTES: usize = 2 * (MAX_MODULE_BYTES + CHUNK_BYTES);
+/// Compiled code takes up to so many bytes for each byte of its module.
+const MEMORY_PER_MODULE_BYTE: usize = 12;
 /// How often a load that waits for memory tries to evict again: another load may have added a module to the cache
 /// meanwhile.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
@@ -127,8 +128,10 @@ impl Modules {
             }
         }
 
+        // An unpacked image counts like the module that would take as much memory.
+        let bytes = module.len() + image_bytes(&module) / MEMORY_PER_MODULE_BYTE;
         // A request for more than the whole budget would wait forever.
-        let permit = self.reserve_memory(module.len().min(MAX_RESIDENT_BYTES)).await;
+        let permit = self.reserve_memory(bytes.min(MAX_RESIDENT_BYTES)).await;
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
                 return Err("it has another digest".to_owned());

@@ -181,7 +181,7 @@ pub(crate) struct Deploy {
     /// The name by which expressions and URLs call it.
     #[arg(value_parser = parse_function_name)]
     pub(crate) name: String,
-    /// A WebAssembly module for WASI preview 1.
+    /// A WebAssembly module for WASI preview 1, a .js or .py file, or a directory with handler.js or handler.py.
     pub(crate) module: PathBuf,
     /// Run it as a CGI program, for every request to /fn/NAME and below.
     #[arg(long)]
