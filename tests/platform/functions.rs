@@ -84,13 +84,17 @@ fn a_function_lives_from_deployment_to_removal() {
     deploy(
         &sandbox,
         "f",
-        "why",
-        "(call $write (i32.const 2) (i32.const 3)) (call $exit (i32.const 1))",
+        r"why\n\1b!",
+        "(call $write (i32.const 2) (i32.const 6)) (call $exit (i32.const 1))",
     );
     assert_eq!(call(&sandbox, "f", "").status, 422);
     let failed = sandbox.tally(&["calc", "f()+1"]).expect(1);
     assert_eq!(failed.out, "error:exit\n");
-    assert!(failed.err.contains("standard error: why"), "{}", failed.err);
+    assert!(
+        failed.err.contains("standard error: why\n\\u{1b}!"),
+        "{}",
+        failed.err
+    );
 
     let elsewhere = Sandbox::new();
     let flag = format!("--gateway={}", state(&sandbox).http);

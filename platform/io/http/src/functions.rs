@@ -194,7 +194,7 @@ fn call_response(answer: &AnswerMessage) -> HttpResponse {
         StatusCode::INTERNAL_SERVER_ERROR
     };
     let message = answer.detail.as_deref().unwrap_or(failure.name());
-    with_answer_headers(answer.id, ApiError::new(status, failure.name(), message))
+    with_answer_headers(answer.id, ApiError::of_call(status, failure.name(), message))
 }
 
 /// Adds the location of the answer and its certificate, and stops browsers from rendering a function's output as a page.

@@ -33,6 +33,14 @@ impl ApiError {
         }
     }
 
+    /// The failure of a call, with its cause and its standard error.
+    pub(crate) fn of_call(status: StatusCode, code: &'static str, detail: &str) -> Self {
+        Self {
+            message: sanitize_lines(detail),
+            ..Self::new(status, code, "")
+        }
+    }
+
     /// 400 `bad_request`.
     pub(crate) fn bad_request(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "bad_request", message)
@@ -115,8 +123,13 @@ fn diagnostic_json(text: &str, diagnostic: &Diagnostic) -> Value {
 }
 
 /// Escapes control characters and invisible ones that reorder or join text, so that quoted input cannot disguise itself.
-pub(crate) fn sanitize(text: &str) -> String {
+fn sanitize(text: &str) -> String {
     tally_base::Sanitizer::STRICT.apply(text)
+}
+
+/// Like [`sanitize`], for text whose lines and tabs belong to it, such as a traceback.
+pub(crate) fn sanitize_lines(text: &str) -> String {
+    tally_base::Sanitizer::replacing(&[('\n', "\n"), ('\t', "\t")]).apply(text)
 }
 
 #[cfg(test)]

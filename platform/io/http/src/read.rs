@@ -15,7 +15,7 @@ use tally_roles::gateway::{Overload, Response};
 
 use crate::handle::{App, GatewayHandle};
 use crate::input;
-use crate::problem::{ApiError, sanitize};
+use crate::problem::{ApiError, sanitize_lines};
 
 /// `GET /v1/expressions/{id}?wait=5s&certificate=true`.
 ///
@@ -195,7 +195,7 @@ pub(crate) fn answer_json(answer: &AnswerMessage, with_certificate: bool) -> Val
     match answer.outcome.value() {
         Ok(text) => value["value"] = json!(text),
         Err(failure) => {
-            value["error"] = json!({"code": failure, "message": answer.detail.as_deref().map(sanitize)});
+            value["error"] = json!({"code": failure, "message": answer.detail.as_deref().map(sanitize_lines)});
         }
     }
     if with_certificate {
