@@ -239,8 +239,11 @@ impl Response {
         Ok(body)
     }
 
-    /// The body without chunks.
-    fn dechunked(&self) -> Result<Cow<'_, [u8]>, BodyError> {
+    /// The body without chunks, and still compressed if it was sent so.
+    ///
+    /// # Errors
+    /// If its chunks are malformed.
+    pub fn dechunked(&self) -> Result<Cow<'_, [u8]>, BodyError> {
         if !self.chunked {
             return Ok(Cow::Borrowed(&self.bytes[self.body_start..]));
         }

@@ -43,7 +43,7 @@ pub(crate) fn with_flag_hint(mut error: clap::Error) -> clap::Error {
 
 /// Warns of `${item}` and `#{item}`. They are valid text, so they are not refused.
 pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
-    let Some(service) = experiment.service() else {
+    let Some(service) = experiment.requested_service() else {
         return;
     };
 

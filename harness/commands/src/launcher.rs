@@ -16,7 +16,7 @@ pub struct Services;
 
 impl Launcher for Services {
     fn check_inputs(&self, experiment: &Experiment, plan: &Plan) -> Result<(), TrialError> {
-        let Some(service) = experiment.service() else {
+        let Some(service) = experiment.requested_service() else {
             return Ok(());
         };
         tally_host::check_files(experiment, service, plan)?;

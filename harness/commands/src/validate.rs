@@ -58,13 +58,14 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     let (_, experiment) = &loaded;
     // An experiment without a service belongs to the plug-in, which has its own check.
-    if experiment.service().is_none() {
-        if let Some(check) = tally_runner::registry().check_files
-            && let Err(problem) = check(experiment)
-        {
-            output.error(&format!("{}: {problem}", file.display()), None);
-            return Err(Exit::BadInput);
-        }
+    if experiment.service().is_none()
+        && let Some(check) = tally_runner::registry().check_files
+        && let Err(problem) = check(experiment)
+    {
+        output.error(&format!("{}: {problem}", file.display()), None);
+        return Err(Exit::BadInput);
+    }
+    if experiment.requested_service().is_none() {
         return Ok(loaded);
     }
 
@@ -166,7 +167,7 @@ fn load_variant(
     match tally_config::parse_variant(&text, overrides, variant, &format_in(&folder_of(file))) {
         Ok(mut experiment) => {
             crate::pitfalls::point_out(&experiment, output);
-            if let Some(service) = experiment.service_mut() {
+            if let Some(service) = experiment.requested_service_mut() {
                 service.folder = folder_of(file);
                 fingerprint_files(service, output)?;
                 if let Some(line) = &service.outside_base_path {

@@ -2,7 +2,8 @@
 //! numbers the requests, and schedules the faults.
 //!
 //! The target is either a user's service or the built-in system of a plug-in. A service's requests are generated on
-//! demand; a plug-in's are stored in the plan with their payloads.
+//! demand; a plug-in's are stored in the plan with their payloads. If some loads send HTTP requests to a plug-in, the
+//! schedule has every request in both forms, under the same number.
 
 use tally_base::nanos;
 use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
@@ -26,7 +27,7 @@ impl Plan {
             phases: experiment.phases,
             loads: Vec::with_capacity(experiment.loads.len()),
             schedule: experiment
-                .service()
+                .requested_service()
                 .map(|service| service_arrivals(experiment, service).into())
                 .unwrap_or_default(),
             closed: Vec::new(),
@@ -40,7 +41,7 @@ impl Plan {
         };
 
         for (index, load) in (0..).zip(&experiment.loads) {
-            let earlier_requests = plan.schedule.len();
+            let earlier_requests = plan.schedule.stored_count();
             match load.pattern.max_users() {
                 Some(users) => plan.closed.push(ClosedLoad {
                     load: index,
@@ -57,13 +58,13 @@ impl Plan {
                 None if experiment.service().is_some() => {}
                 None => add_plugin_requests(experiment, index, load, format, &mut plan.schedule),
             }
-            // A service's requests are generated, and a plug-in's are stored; at most one count is not zero.
-            let stored = (plan.schedule.len() - earlier_requests) as u64;
+            let stored = (plan.schedule.stored_count() - earlier_requests) as u64;
             let generated = plan.schedule.generated().of_loads(&[index as u16]).count();
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
                 pattern: load.pattern.clone(),
-                requests: generated + stored,
+                requests: generated.max(stored),
+                is_http: is_http_load_of_plugin(experiment, index),
             });
         }
 
@@ -71,7 +72,7 @@ impl Plan {
         // sorted, which makes the sort fast.
         plan.schedule.sort();
         plan.fingerprint = plan.workload_fingerprint(usize::MAX, format);
-        if let Some(service) = experiment.service() {
+        if let Some(service) = experiment.requested_service() {
             plan.fingerprint = service.fingerprint(&plan.fingerprint);
         }
         plan
@@ -117,14 +118,25 @@ fn arrivals(experiment: &Experiment, load: &Load) -> Arrivals {
 
 /// The due times of a service's open-loop loads. A closed-loop load keeps its index, with no arrivals.
 fn service_arrivals(experiment: &Experiment, service: &Service) -> Generated {
-    let loads = experiment.loads.iter().zip(&service.loads).map(|(load, spec)| {
+    let loads = experiment.loads.iter().enumerate().map(|(index, load)| {
         let max_requests = match load.pattern.max_users() {
             Some(_) => 0,
-            None => spec.iterations.total.map_or(MAX_OPEN_SERVICE, u64::from),
+            None => max_arrivals(service, index),
         };
-        arrivals(experiment, load).take(max_requests as usize)
+        arrivals(experiment, load).take(max_requests)
     });
     Generated::new(loads.collect())
+}
+
+/// The most requests or iterations of the open-loop load with this `index`.
+fn max_arrivals(service: &Service, index: usize) -> usize {
+    let total = service.loads.get(index).and_then(|spec| spec.iterations.total);
+    total.map_or(MAX_OPEN_SERVICE, u64::from) as usize
+}
+
+fn is_http_load_of_plugin(experiment: &Experiment, index: u32) -> bool {
+    let requests = experiment.plugin_requests();
+    requests.is_some_and(|service| (index as usize) < service.loads.len())
 }
 
 /// Adds the requests of a plug-in's load, up to [`MAX_REQUESTS`] in all.
@@ -136,11 +148,18 @@ fn add_plugin_requests(
     schedule: &mut Schedule,
 ) {
     let phases = experiment.phases;
-    let room = (MAX_REQUESTS as usize).saturating_sub(schedule.len());
+    let room = match experiment.plugin_requests() {
+        // The stored requests must be the generated ones. Validation has limited their expected number.
+        Some(service) => max_arrivals(service, index as usize),
+        None => (MAX_REQUESTS as usize).saturating_sub(schedule.len()),
+    };
     let expected = load.pattern.expected_requests(phases.warmup, phases.measure) as usize;
     schedule.reserve(expected.min(room));
 
-    let mut payload_source = format.plugin.map(|plugin| plugin.payloads(experiment, load));
+    let plugin = format
+        .plugin
+        .filter(|_| !is_http_load_of_plugin(experiment, index));
+    let mut payload_source = plugin.map(|plugin| plugin.payloads(experiment, load));
     for due in arrivals(experiment, load).take(room) {
         let payload = payload_source.as_mut().map(|payload_at| payload_at(due));
         schedule.push(index, due, payload.unwrap_or_default());

@@ -26,7 +26,7 @@ pub struct Experiment {
     /// What is tested.
     #[serde(flatten)]
     pub target: Target,
-    /// The loads; there is at least one.
+    /// The loads; there is at least one. Those of [`Experiment::requested_service`] come first.
     pub loads: Vec<Load>,
     /// The faults, in the order of the file.
     pub faults: Vec<Fault>,
@@ -66,6 +66,8 @@ pub enum Target {
     Service(Box<Service>, Extension),
     /// The plug-in's own system, with the settings that the plug-in read.
     Plugin(Extension),
+    /// The same, if some loads send it HTTP requests. They are described like those to a service without a URL.
+    PluginOverHttp(Box<Service>, Extension),
 }
 
 /// A target in `resolved.json`.
@@ -75,24 +77,32 @@ struct StoredTarget {
     extension: Extension,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     service: Option<Box<Service>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    http: Option<Box<Service>>,
 }
 
 impl From<StoredTarget> for Target {
     fn from(stored: StoredTarget) -> Self {
-        match stored.service {
-            Some(service) => Self::Service(service, stored.extension),
-            None => Self::Plugin(stored.extension),
+        match (stored.service, stored.http) {
+            (Some(service), _) => Self::Service(service, stored.extension),
+            (None, Some(http)) => Self::PluginOverHttp(http, stored.extension),
+            (None, None) => Self::Plugin(stored.extension),
         }
     }
 }
 
 impl From<Target> for StoredTarget {
     fn from(target: Target) -> Self {
-        let (service, extension) = match target {
-            Target::Service(service, extension) => (Some(service), extension),
-            Target::Plugin(extension) => (None, extension),
+        let (service, http, extension) = match target {
+            Target::Service(service, extension) => (Some(service), None, extension),
+            Target::Plugin(extension) => (None, None, extension),
+            Target::PluginOverHttp(http, extension) => (None, Some(http), extension),
         };
-        Self { extension, service }
+        Self {
+            extension,
+            service,
+            http,
+        }
     }
 }
 
@@ -101,7 +111,7 @@ impl Experiment {
     pub fn service(&self) -> Option<&Service> {
         match &self.target {
             Target::Service(service, _) => Some(service),
-            Target::Plugin(_) => None,
+            Target::Plugin(_) | Target::PluginOverHttp(..) => None,
         }
     }
 
@@ -109,19 +119,47 @@ impl Experiment {
     pub fn service_mut(&mut self) -> Option<&mut Service> {
         match &mut self.target {
             Target::Service(service, _) => Some(service),
+            Target::Plugin(_) | Target::PluginOverHttp(..) => None,
+        }
+    }
+
+    /// What loads send `request`s to: the user's service, or the HTTP interface of the plug-in's system.
+    pub fn requested_service(&self) -> Option<&Service> {
+        match &self.target {
+            Target::Service(service, _) | Target::PluginOverHttp(service, _) => Some(service),
             Target::Plugin(_) => None,
+        }
+    }
+
+    /// See [`Experiment::requested_service`].
+    pub fn requested_service_mut(&mut self) -> Option<&mut Service> {
+        match &mut self.target {
+            Target::Service(service, _) | Target::PluginOverHttp(service, _) => Some(service),
+            Target::Plugin(_) => None,
+        }
+    }
+
+    /// The HTTP requests to the plug-in's system, if any load sends some.
+    pub fn plugin_requests(&self) -> Option<&Service> {
+        match &self.target {
+            Target::PluginOverHttp(service, _) => Some(service),
+            Target::Service(..) | Target::Plugin(_) => None,
         }
     }
 
     /// The plug-in's settings.
     pub const fn extension(&self) -> &Extension {
-        let (Target::Service(_, extension) | Target::Plugin(extension)) = &self.target;
+        let (Target::Service(_, extension)
+        | Target::Plugin(extension)
+        | Target::PluginOverHttp(_, extension)) = &self.target;
         extension
     }
 
     /// See [`Experiment::extension`].
     pub const fn extension_mut(&mut self) -> &mut Extension {
-        let (Target::Service(_, extension) | Target::Plugin(extension)) = &mut self.target;
+        let (Target::Service(_, extension)
+        | Target::Plugin(extension)
+        | Target::PluginOverHttp(_, extension)) = &mut self.target;
         extension
     }
 }

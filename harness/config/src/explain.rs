@@ -55,12 +55,15 @@ fn write_requests(
 ) -> std::fmt::Result {
     writeln!(out, "\nRequests of one trial")?;
     for (index, (planned, description)) in plan.loads.iter().zip(&target.loads).enumerate() {
-        let is_scenario = experiment
-            .service()
-            .is_some_and(|service| service.loads[index].scenario.is_some());
+        let is_scenario = experiment.requested_service().is_some_and(|service| {
+            service
+                .loads
+                .get(index)
+                .is_some_and(|spec| spec.scenario.is_some())
+        });
         let fixed_iterations = experiment
-            .service()
-            .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
+            .requested_service()
+            .and_then(|service| service.loads.get(index)?.iterations.count(&planned.pattern));
         let count = if let Some(count) = fixed_iterations {
             format!("{count} iterations")
         } else if matches!(planned.pattern, Pattern::Closed { .. } | Pattern::Users { .. }) {
@@ -121,7 +124,17 @@ fn write_explanation(
             "service",
             service::explain(service, total_trials, total_duration)?,
         ),
-        (None, Some(plugin)) => (plugin.name(), plugin.explain(experiment)),
+        (None, Some(plugin)) => {
+            let mut explanation = plugin.explain(experiment);
+            let requests = experiment
+                .plugin_requests()
+                .into_iter()
+                .flat_map(|service| &service.loads);
+            for (description, spec) in explanation.loads.iter_mut().zip(requests) {
+                *description = service::describe_requests(spec);
+            }
+            (plugin.name(), explanation)
+        }
         (None, None) => ("target", Explanation::default()),
     };
     writeln!(

@@ -5,6 +5,7 @@
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tally_core::KindInfo;
 
@@ -144,7 +145,13 @@ pub trait Plugin: Debug + Sync {
     /// Reads its top-level keys. For a service, it refuses them and returns its defaults.
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension;
 
-    /// Reads its keys of a `[[load]]`. For a service, it refuses them and returns its defaults.
+    /// How long its system may take to respond to an HTTP request. None if it serves none with these `settings`, so that
+    /// no load may have a `request`.
+    fn http_timeout(&self, _settings: &Extension) -> Option<Duration> {
+        None
+    }
+
+    /// Reads its keys of a `[[load]]`. For a load of requests (`is_service`), it refuses them and returns its defaults.
     fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension>;
 
     /// Updates the settings that follow from the rest of the experiment, such as its seed.

@@ -28,7 +28,7 @@ pub struct Plan {
     pub seed: u64,
     /// How long each phase lasts.
     pub phases: Phases,
-    /// The loads, in the order of the file.
+    /// The loads, in the order of [`Experiment::loads`](crate::Experiment::loads).
     pub loads: Vec<PlannedLoad>,
     /// Open-loop requests in the order they are due; `n` counts them from 0.
     #[serde(rename = "shots")]
@@ -50,6 +50,9 @@ pub struct PlannedLoad {
     pub pattern: Pattern,
     /// The number of requests; 0 for a closed load.
     pub requests: u64,
+    /// Whether it sends HTTP requests to a plug-in's system. Such requests have no payload in the plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_http: bool,
 }
 
 /// Virtual users that each wait for a response, think, and send the next request.

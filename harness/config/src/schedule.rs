@@ -88,7 +88,7 @@ struct Row {
 /// Requests in the order they are due, numbered from 0.
 #[derive(Clone, Debug, Default)]
 pub struct Schedule {
-    /// The requests that are generated on demand. A schedule has either these or `rows`, never both.
+    /// The requests that are generated on demand. If there are `rows` too, they are the same requests.
     generated: Arc<Generated>,
     /// The stored requests.
     rows: Vec<Row>,
@@ -110,7 +110,12 @@ impl From<Generated> for Schedule {
 impl Schedule {
     /// The number of requests.
     pub fn len(&self) -> usize {
-        self.rows.len() + self.generated.count() as usize
+        self.rows.len().max(self.generated.count() as usize)
+    }
+
+    /// The number of requests that are stored as rows.
+    pub(crate) const fn stored_count(&self) -> usize {
+        self.rows.len()
     }
 
     /// Whether there are none.
@@ -142,7 +147,9 @@ impl Schedule {
 
     /// All requests, in the order they are due.
     pub fn iter(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
-        self.stored().chain(self.generated.all().map(Into::into))
+        let generated = self.rows.is_empty().then(|| self.generated.all());
+        self.stored()
+            .chain(generated.into_iter().flatten().map(Into::into))
     }
 
     /// The requests that are stored as rows and not generated. Only these can have a payload.

@@ -209,6 +209,39 @@ pub struct Proto {
 }
 
 impl Service {
+    /// The HTTP interface of a plug-in's system, without loads. Its address is known only in a trial.
+    pub(crate) fn of_plugin(timeout: Duration) -> Self {
+        Self {
+            url: None,
+            url_path: None,
+            written_texts: Vec::new(),
+            workload: None,
+            managed: None,
+            compose: None,
+            programs: Vec::new(),
+            running: Vec::new(),
+            topology: Topology::default(),
+            ready: None,
+            ready_timeout: timeout,
+            headers: Vec::new(),
+            error: None,
+            connection: Connection {
+                timeout,
+                ..Connection::default()
+            },
+            client: client::Client::default(),
+            proto: None,
+            loads: Vec::new(),
+            checks: Vec::new(),
+            folder: PathBuf::new(),
+            outside_base_path: None,
+            hosts: Vec::new(),
+            agent_contexts: Vec::new(),
+            agent_image: None,
+            agent_pod: None,
+        }
+    }
+
     /// The syntax of its requests; none for HTTP and gRPC.
     pub const fn syntax(&self) -> Option<tally_request::Syntax> {
         self.client.syntax

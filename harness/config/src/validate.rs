@@ -58,7 +58,7 @@ pub(crate) fn check(
         faults::check(experiment, target, &places.faults, diagnostics);
     }
     check_request_limit(experiment, places, diagnostics);
-    if let Some(service) = experiment.service() {
+    if let Some(service) = experiment.requested_service() {
         checks::check(experiment, service, places, diagnostics);
         service::check(experiment, service, places, diagnostics);
     }
@@ -161,7 +161,7 @@ fn check_request_limit(experiment: &Experiment, places: &Places, diagnostics: &m
 /// Converts a number or rate of arrivals of the load with this `index` to one of requests.
 fn as_requests(experiment: &Experiment, index: usize, arrivals: u64) -> u64 {
     let scenario = experiment
-        .service()
+        .requested_service()
         .and_then(|service| service.loads.get(index)?.scenario.as_ref());
     scenario.map_or(arrivals, |scenario| {
         (arrivals as f64 * scenario.requests_per_iteration()) as u64

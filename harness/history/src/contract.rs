@@ -47,6 +47,13 @@ pub struct Contract {
     pub outage_limit: Option<u64>,
 }
 
+impl Contract {
+    /// The index under which all requests of a plug-in count as one load. It follows those of `loads`.
+    pub(crate) const fn plugin_load(&self) -> u16 {
+        self.loads.len() as u16
+    }
+}
+
 /// The promises about one load.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadContract {

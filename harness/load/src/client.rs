@@ -92,6 +92,13 @@ impl<'a> ServiceClient<'a> {
         Ok(client)
     }
 
+    /// Shows the exchanges of its HTTP load to `observer`.
+    #[must_use]
+    pub fn with_observer(mut self, observer: Arc<dyn crate::ExchangeObserver>) -> Self {
+        self.loads.observer = Some(observer);
+        self
+    }
+
     /// Fails if the driver has broken its protocol.
     ///
     /// # Errors

@@ -28,8 +28,9 @@ impl<'a> Numbers<'a> {
             let is_closed_loop = plan.loads[usize::from(*load)].pattern.max_users().is_some();
             loads.load(*load).has_users || is_closed_loop
         };
+        // Any further loads of the plan are sent by a plug-in.
         let (dedicated_loads, shared): (Vec<u16>, Vec<u16>) =
-            (0..plan.loads.len() as u16).partition(has_own_run);
+            (0..loads.loads.len() as u16).partition(has_own_run);
         Self {
             plan,
             dedicated_loads,

@@ -178,6 +178,7 @@ pub struct BoundLoads {
     /// The servers in `origins` and those that responses may lead to; unset until the load is about to be sent.
     reachable: OnceLock<Arc<Origins>>,
     pub(crate) trace: Option<crate::trace::Trace>,
+    pub(crate) observer: Option<Arc<dyn crate::ExchangeObserver>>,
     /// How many request numbers the rehearsals have taken.
     pub(crate) extra_numbers: AtomicU32,
     /// Why the read-backs so far prove less than they should.

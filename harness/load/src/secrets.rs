@@ -21,7 +21,7 @@ const UNQUOTED_PAGE_BYTES: usize = 4 << 10;
 /// The stored experiment has environment variables in place of credentials that the user typed literally. Returns their
 /// names.
 pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
-    if experiment.service().is_none() {
+    if experiment.requested_service().is_none() {
         return Vec::new();
     }
     let found = register(experiment, experiment, runs);
@@ -35,7 +35,7 @@ pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
 
 /// Registers the credentials that `source` has beyond those of its `experiment`. Call it before the source is stored.
 pub fn register_unused_secrets(source: &str, experiment: &Experiment, runs: &Path) {
-    if experiment.service().is_some() {
+    if experiment.requested_service().is_some() {
         let used = serde_json::to_string(experiment).unwrap_or_default();
         tally_secrets::register(tally_secrets::discover_unused(
             source,
@@ -48,7 +48,9 @@ pub fn register_unused_secrets(source: &str, experiment: &Experiment, runs: &Pat
 /// Finds, registers and returns the secrets in `part`: the experiment, alone or with the requests from its files.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
     let part = serde_json::to_value(part).unwrap_or_default();
-    let written: &[String] = experiment.service().map_or(&[], |service| &service.written_texts);
+    let written: &[String] = experiment
+        .requested_service()
+        .map_or(&[], |service| &service.written_texts);
     let environment = |name: &str| std::env::var(name).ok();
     let public = public_names(experiment, runs);
     let found = tally_secrets::discover(&part, written, &environment, &public);
@@ -61,7 +63,7 @@ pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Pa
 
 /// The names, paths and addresses that reports and `repro.sh` must show unmasked, as one text.
 fn public_names(experiment: &Experiment, runs: &Path) -> String {
-    let service = experiment.service();
+    let service = experiment.requested_service();
     let urls = service.into_iter().flat_map(|service| {
         let nodes = service.running.iter().flat_map(|node| &node.url);
         nodes.chain(&service.url).chain(&service.connection.connect_to)

@@ -186,6 +186,11 @@ impl Sender<'_> {
             return;
         }
         let position = requests.numbers.position(exchange.sent.n);
+        if let Some(observer) = &requests.loads.observer {
+            let mut request = Vec::new();
+            requests.loads.write(position, &mut request);
+            observer.observe(&request, exchange);
+        }
         let (record, captured) = complete(requests.loads, position, exchange);
         (self.on_complete)(Completed {
             position,

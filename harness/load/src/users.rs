@@ -582,6 +582,9 @@ impl Script for Users<'_> {
             self.end_overtime(now);
         }
 
+        if let Some(observer) = &self.requests.loads.observer {
+            observer.observe(request, &exchange);
+        }
         let partial = self.partial.remove(&id);
         self.behavior
             .observe((user, lane), request, &exchange, partial.as_ref());

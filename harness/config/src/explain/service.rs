@@ -192,7 +192,7 @@ fn write_program(program: &Program, out: &mut String) -> std::fmt::Result {
 }
 
 /// Describes the requests of a load.
-fn describe_requests(spec: &RequestSpec) -> String {
+pub(super) fn describe_requests(spec: &RequestSpec) -> String {
     let mut description = if let Some(model) = &spec.model {
         format!("operations of the model {}", model.model)
     } else if spec.scenario.is_some() {

@@ -14,7 +14,7 @@ pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
     if experiment.compare.is_some() {
         return Vec::new();
     }
-    let Some(service) = experiment.service() else {
+    let Some(service) = experiment.requested_service() else {
         return Vec::new();
     };
     let Ok(condition) = parse_condition(DEFAULT_EXPECTATION, &[Metric::SuccessRate]) else {

@@ -1,7 +1,8 @@
 //! Reads the top-level table of an experiment file, calls the readers of the tables in it, and assembles the
 //! experiment.
 //!
-//! A file with `[target]` tests a user's service. A file without it tests the built-in system of the plug-in.
+//! A file with `[target]` tests a user's service. A file without it tests the built-in system of the plug-in. If
+//! that system serves HTTP, loads may send it requests as they would to a service.
 
 use super::faults::{self, FaultKeys};
 use crate::compare::{self, CompareKeys};
@@ -128,9 +129,7 @@ pub(super) fn read(
         Some(target) => Some(read_service(&file, target, &keys, diagnostics)?),
         None => None,
     };
-    if !is_service {
-        file.refuse(&["program", "check"], NEEDS_TARGET, diagnostics);
-    }
+    let mut plugin_requests = read_plugin_interface(&file, &keys, format, &extension, diagnostics);
     let mut places = Places {
         trials: file.place_of("trials"),
         checks: keys.check.iter().map(|table| table.reader.clone()).collect(),
@@ -139,12 +138,12 @@ pub(super) fn read(
     let loads = read_loads(
         &file,
         &keys.load,
-        service.as_mut(),
+        service.as_mut().or(plugin_requests.as_mut()),
         format,
         &mut places,
         diagnostics,
     );
-    if let Some(service) = &mut service {
+    if let Some(service) = service.as_mut().or(plugin_requests.as_mut()) {
         service.apply_base_path();
     }
 
@@ -163,7 +162,11 @@ pub(super) fn read(
     }
     let metrics = [
         format.metrics(),
-        super::custom_metrics::collect(service.as_ref(), &places.loads, diagnostics),
+        super::custom_metrics::collect(
+            service.as_ref().or(plugin_requests.as_ref()),
+            &places.loads,
+            diagnostics,
+        ),
     ]
     .concat();
     let expectations = read_expectations(&keys.expect, &keys.fault, &metrics, &mut places, diagnostics);
@@ -187,9 +190,10 @@ pub(super) fn read(
         seed: keys.seed,
         phases: phases.keys,
         trials: keys.trials,
-        target: match service {
-            Some(service) => Target::Service(Box::new(service), extension),
-            None => Target::Plugin(extension),
+        target: match (service, plugin_requests) {
+            (Some(service), _) => Target::Service(Box::new(service), extension),
+            (None, Some(requests)) => Target::PluginOverHttp(Box::new(requests), extension),
+            (None, None) => Target::Plugin(extension),
         },
         loads,
         faults,
@@ -208,6 +212,39 @@ pub(super) fn read(
         experiment.expectations = super::default_expectation::defaults(&experiment);
     }
     Some(experiment)
+}
+
+/// Whether a load says what to send in the keys of a service.
+fn has_requests(load: &Reader) -> bool {
+    ["request", "requests", "steps", "targets", "model"]
+        .iter()
+        .any(|key| load.has(key))
+}
+
+/// In a file without `[target]`: the HTTP interface of the plug-in's system with the file's checks, if the system has
+/// one and a load uses it. Refuses the tables that only a service has.
+fn read_plugin_interface(
+    file: &Reader,
+    keys: &FileKeys,
+    format: &Format,
+    settings: &Extension,
+    diagnostics: &mut Diagnostics,
+) -> Option<Service> {
+    if file.has("target") {
+        return None;
+    }
+    file.refuse(&["program"], NEEDS_TARGET, diagnostics);
+    let is_used = keys.load.iter().any(|load| has_requests(load));
+    let Some(timeout) = format.plugin?.http_timeout(settings).filter(|_| is_used) else {
+        file.refuse(&["check"], NEEDS_TARGET, diagnostics);
+        return None;
+    };
+
+    let interface = Service::of_plugin(timeout);
+    Some(Service {
+        checks: service::read_checks(&keys.check, &interface, false, diagnostics),
+        ..interface
+    })
 }
 
 /// Reads the service and its checks. Returns `None` if its containers could not be listed, because every reference to a
@@ -252,7 +289,7 @@ fn read_expectations(
 }
 
 /// Reads the valid loads. Their requests go into `service.loads` and their tables into `places.loads`, at the same
-/// indices as in the result.
+/// indices as in the result. So the loads with requests come before those of a plug-in.
 fn read_loads(
     file: &Reader,
     tables: &[Table<LoadKeys>],
@@ -270,9 +307,14 @@ fn read_loads(
             .help("add a `[[load]]` table");
     }
 
-    let is_service = file.has("target");
+    let is_plugin_over_http = service.is_some() && !file.has("target");
+    let sends_requests = |load: &Reader| file.has("target") || (is_plugin_over_http && has_requests(load));
+    let mut tables = Vec::from_iter(tables);
+    tables.sort_by_key(|table| !sends_requests(table));
+
     let mut loads = Vec::new();
     for table in tables {
+        let is_service = sends_requests(table);
         let pattern = load::pattern(table, is_service, diagnostics);
         let extension = match format.plugin {
             Some(plugin) => plugin.read_load(table, is_service, diagnostics),
@@ -283,7 +325,12 @@ fn read_loads(
             let target = service.as_ref().and_then(|service| service.url.as_ref());
             request_keys.to_spec(table, target, diagnostics)
         } else {
-            table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
+            let help = if is_plugin_over_http {
+                "it only applies to a load with `request`: remove it"
+            } else {
+                NEEDS_TARGET
+            };
+            table.refuse_all(RequestKeys::SECTION, help, diagnostics);
             None
         };
 
@@ -292,7 +339,7 @@ fn read_loads(
         else {
             continue;
         };
-        if let Some(service) = &mut service {
+        if is_service && let Some(service) = &mut service {
             let Some(spec) = spec else {
                 continue;
             };

@@ -90,7 +90,12 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help(help);
         }
 
-        let Some(unavailable) = metrics.find(|metric| !metric.is_available_for(subject)) else {
+        let is_of_plugin_requests = |metric: &Metric| {
+            experiment.plugin_requests().is_some() && metric.is_available_for(Subject::Service)
+        };
+        let Some(unavailable) =
+            metrics.find(|metric| !metric.is_available_for(subject) && !is_of_plugin_requests(metric))
+        else {
             continue;
         };
         let name = unavailable.name();

@@ -10,11 +10,11 @@ impl Experiment {
     /// The names of a service's loads, and `LOAD.STEP` for each of their steps.
     pub fn load_names(&self) -> Vec<String> {
         let mut names = Vec::new();
-        for (load, spec) in self
-            .loads
-            .iter()
-            .zip(self.service().into_iter().flat_map(|service| &service.loads))
-        {
+        for (load, spec) in self.loads.iter().zip(
+            self.requested_service()
+                .into_iter()
+                .flat_map(|service| &service.loads),
+        ) {
             names.push(load.name.clone());
             names.extend(
                 spec.step_names()
@@ -29,7 +29,7 @@ impl Experiment {
     pub fn scenario_of(&self, name: &str) -> Option<&Scenario> {
         let load = name.split('.').next()?;
         let index = self.loads.iter().position(|candidate| candidate.name == load)?;
-        self.service()?.loads.get(index)?.scenario.as_ref()
+        self.requested_service()?.loads.get(index)?.scenario.as_ref()
     }
 
     /// The groups of the load `name` whose duration an expectation needs.
@@ -98,7 +98,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     }
 
     for (expectation, table) in experiment.expectations.iter().zip(&places.expectation_tables) {
-        let Some(service) = experiment.service() else {
+        let Some(service) = experiment.requested_service() else {
             table.refuse(&["load", "node", "status"], NEEDS_TARGET, diagnostics);
             continue;
         };

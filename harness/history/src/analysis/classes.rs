@@ -100,8 +100,11 @@ impl Classes {
     pub(super) fn new(contract: Contract) -> Self {
         Self {
             check_counter: CheckCounter::new(&contract),
+            all: vec![Class {
+                load: contract.plugin_load(),
+                ..Class::default()
+            }],
             contract,
-            all: vec![Class::default()],
             ..Self::default()
         }
     }

@@ -188,7 +188,8 @@ impl Timeline {
     /// Adds a request of a plug-in.
     pub fn add_row(&mut self, row: Row) {
         if let Some(request) = plugin_request(row) {
-            self.slot(0, Lane::Whole, request.sent).add(request);
+            self.slot(self.contract.plugin_load(), Lane::Whole, request.sent)
+                .add(request);
         }
     }
 

@@ -104,6 +104,7 @@ impl BoundLoads {
                 .iter()
                 .any(|spec| spec.is_traced)
                 .then(Default::default),
+            observer: None,
             authority: authority.to_owned(),
             is_secure: service.url.as_ref().is_some_and(|url| url.secure),
             nodes: service.routed_nodes(),

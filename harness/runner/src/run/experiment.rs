@@ -152,7 +152,7 @@ fn create_run_directory(
         let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
         run.write_json(Document::Footprint, &settings.footprint(experiment))?;
-        if let Some(service) = experiment.service() {
+        if let Some(service) = experiment.requested_service() {
             let files_to_copy = service
                 .files()
                 .filter(|file| !launcher.may_hold_secrets(service, file));
@@ -174,7 +174,7 @@ fn create_run_directory(
 /// How much load a plan has: `200 request(s), 8 user(s)`.
 fn describe_load_size(experiment: &Experiment, plan: &Plan) -> String {
     let specs = experiment
-        .service()
+        .requested_service()
         .into_iter()
         .flat_map(|service| &service.loads);
     let scenarios = specs.zip(&plan.loads).filter(|(spec, _)| spec.scenario.is_some());

@@ -7,7 +7,7 @@ use tally_history::Summary;
 /// The warning and its remedy, for the first such load that does not say how many users it wants.
 pub(super) fn warning(experiment: &Experiment, plan: &Plan, summary: &Summary) -> Option<(String, String)> {
     let carriers = &summary.breakdown.as_ref()?.carriers;
-    let mut loads = plan.loads.iter().zip(&experiment.service()?.loads);
+    let mut loads = plan.loads.iter().zip(&experiment.requested_service()?.loads);
     loads.find_map(|(load, spec)| {
 let scenario = spec.scenario.as_ref()?;
 let accounts = carriers.iter().find(|carriers| carriers.load == load.name)?.rows_used;

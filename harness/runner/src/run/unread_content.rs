@@ -9,7 +9,7 @@ use tally_history::FaultRecord;
 /// The warning and its remedy.
 pub(super) fn warning(experiment: &Experiment, faults: &[FaultRecord]) -> Option<(String, String)> {
     let fault = faults.first()?;
-    let checks = &experiment.service()?.checks;
+    let checks = &experiment.requested_service()?.checks;
     if checks.iter().any(reads_content_back) {
         return None;
     }

@@ -5,7 +5,7 @@ use tally_config::Experiment;
 
 /// The warning and its remedy, for a trial with `lost` writes.
 pub(super) fn warning(experiment: &Experiment, lost: u64) -> Option<(String, String)> {
-    let service = experiment.service()?;
+    let service = experiment.requested_service()?;
     let is_http = service.client.protocol.is_none() && !service.is_grpc();
     let has_read_back = service.checks.iter().any(|check| check.after.is_some());
     let checks_bodies = service.error.is_some()

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tally_config::{Access, Experiment, Touch};
+use tally_config::{Access, Experiment, Plan, Touch};
 use tally_platform_config::{PlatformExperiment, calls_modules};
 use tally_platform_target::deploy::{Arm, ClusterTarget, ETCD_IMAGE, IMAGE};
-use tally_platform_target::{Location, attached};
+use tally_platform_target::{Functions, Location, Modules, attached, register_variables};
 use tally_runner::run::{Launch, Launcher, Settings};
 use tally_simulated::Costs;
 use tally_trial::{System, TrialError};
@@ -25,6 +25,8 @@ pub(crate) struct Platform {
     pub(crate) runs_dir: Option<PathBuf>,
     /// The cluster of `kind` and `kube`, and the objects that run the workers there.
     pub(crate) cluster: Option<(ClusterTarget, Arm)>,
+    /// The modules of functions, which all trials and arms of a run share.
+    pub(crate) modules: Modules,
 }
 
 impl Platform {
@@ -35,6 +37,7 @@ impl Platform {
             costs: Costs::default(),
             runs_dir: None,
             cluster: None,
+            modules: Modules::default(),
         }
     }
 
@@ -67,6 +70,24 @@ impl Launcher for Platform {
             return Err(problem);
         }
         Ok(())
+    }
+
+    fn check_inputs(&self, experiment: &Experiment, plan: &Plan) -> Result<(), TrialError> {
+        tally_commands::Services.check_inputs(experiment, plan)?;
+        Functions::of(experiment, &self.modules)
+            .map(drop)
+            .map_err(TrialError::Refused)
+    }
+
+    fn register_secrets(&self, experiment: &Experiment, runs: &Path) -> Vec<String> {
+        // A value that is also in a request keeps the name of its variable.
+        let mut variables = register_variables(experiment);
+        for variable in tally_commands::Services.register_secrets(experiment, runs) {
+            if !variables.contains(&variable) {
+                variables.push(variable);
+            }
+        }
+        variables
     }
 
     fn touches(&self, experiment: &Experiment) -> Vec<Touch> {
@@ -122,6 +143,7 @@ impl Launcher for Platform {
             return Box::new(Simulated {
                 costs: self.costs,
                 runs_dir: self.runs_dir.as_deref(),
+                modules: &self.modules,
                 interrupt: launch.interrupt,
                 watch: launch.watch,
             });
@@ -129,6 +151,7 @@ impl Launcher for Platform {
         Box::new(tally_platform_target::Platform {
             attach: self.attach,
             cluster: self.cluster.clone(),
+            modules: self.modules.clone(),
         })
     }
 
@@ -145,9 +168,10 @@ impl Launcher for Platform {
         // The run's copy of the experiment is in another folder, so the paths of modules must be absolute.
         for (name, module) in experiment.functions() {
             let module = std::env::current_dir().unwrap_or_default().join(module);
+            let key = experiment.function_options(name).map_or("", |_| ".path");
             flags.extend([
                 "--set".to_owned(),
-                format!("platform.functions.{name}={}", module.display()),
+                format!("platform.functions.{name}{key}={}", module.display()),
             ]);
         }
         flags.extend(["--target".to_owned(), self.target.name().to_owned()]);

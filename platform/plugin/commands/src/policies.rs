@@ -186,8 +186,9 @@ fn simulate_case(
     progress: &mut Progress,
     label: &str,
 ) -> Result<(PolicyCase, ResourceUsage), (Exit, String)> {
+    let modules = tally_platform_target::Modules::default();
     let scenario = |experiment: &Experiment| {
-        let oracle = Functions::of(experiment)?.oracle(&Silent(|| 0, || interrupt.is_set()));
+        let oracle = Functions::of(experiment, &modules)?.oracle(&Silent(|| 0, || interrupt.is_set()));
         let plan = Plan::expand(experiment, tally_platform_config::format());
         Ok(Scenario::new(plan, oracle.map_err(|error| error.to_string())?))
     };

@@ -61,6 +61,10 @@ impl RunPlugin for PlatformRun<'_> {
                 "agents send real requests, and the target is `sim`".to_owned(),
                 "remove --agents and --in-cluster, or use --target local or kind".to_owned(),
             )),
+            (Some(_), _) if experiment.plugin_requests().is_some() => refusals.push((
+                format!("{name}: agents cannot send the HTTP load of functions, because this process compares its responses"),
+                "remove --agents and --in-cluster".to_owned(),
+            )),
             (Some(agents), Location::Local) if agents.in_cluster && !is_service => {
                 refusals.push((
                     format!(

@@ -101,7 +101,12 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
 
     if target == Location::Sim {
         unsupported.extend(http_limit_refusals(&experiment.platform().limits));
-        if calls_modules(experiment) {
+        if experiment.plugin_requests().is_some() {
+            unsupported.push((
+                "a load sends `request`, and nothing goes over HTTP in virtual time".to_owned(),
+                "run it with `tally run`, locally or with --target kind".to_owned(),
+            ));
+        } else if calls_modules(experiment) {
             let help = "run it with `tally run`, or give each function a service time: `{ mean = \"20ms\" }`";
             unsupported.push((NO_SIMULATED_FUNCTIONS.to_owned(), help.to_owned()));
         }

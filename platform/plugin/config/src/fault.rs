@@ -25,7 +25,7 @@ pub use corrupt::{Corrupt, Lie};
 use self::clock::CLOCK;
 use self::corrupt::LIES;
 use crate::experiment::PlatformExperiment;
-use crate::functions::calling_expressions;
+use crate::functions::calls_functions;
 
 /// The kinds of fault that only the platform has.
 pub(crate) const KINDS: &[FaultEntry] = &[FaultEntry::of::<Corrupt>(), FaultEntry::of::<Clock>()];
@@ -377,7 +377,7 @@ pub(crate) fn validate(
     let Some(MemberSelector { role, operation, .. }) = MemberSelector::of(&fault.selector) else {
         return;
     };
-    let may_hit_calls = operation.is_none() && !calling_expressions(experiment).is_empty();
+    let may_hit_calls = operation.is_none() && calls_functions(experiment);
     // Timeouts depend on the layer. Without a named operation, use that of calls if the fault may hit them.
     let default_operation = if may_hit_calls {
         Operation::Call

@@ -10,6 +10,7 @@ use tally_model::{Failure, Layer, Operation, Outcome};
 
 use crate::experiment::PlatformExperiment as _;
 use crate::expr::{FixedExpression, Shape, shape_of};
+use crate::http::http_layers;
 
 /// The function that needs no module. It returns its input.
 pub const ECHO: &str = "echo";
@@ -30,13 +31,19 @@ pub fn calling_expressions(experiment: &Experiment) -> Vec<CallingExpression> {
     experiment.loads.iter().flat_map(calling_expressions_of).collect()
 }
 
+/// Whether a load calls any function, in an expression or over HTTP.
+pub fn calls_functions(experiment: &Experiment) -> bool {
+    experiment.plugin_requests().is_some() || !calling_expressions(experiment).is_empty()
+}
+
 /// Whether a load calls a function that has a module, as all but the synthetic ones do.
 pub fn calls_modules(experiment: &Experiment) -> bool {
     let synthetic = &experiment.platform().functions;
-    calling_expressions(experiment)
-        .iter()
-        .flat_map(|calling| calling.expression.calls())
-        .any(|(name, _)| !synthetic.contains_key(name))
+    experiment.plugin_requests().is_some()
+        || calling_expressions(experiment)
+            .iter()
+            .flat_map(|calling| calling.expression.calls())
+            .any(|(name, _)| !synthetic.contains_key(name))
 }
 
 /// The layers that have no sets at the start, and to which the loads may send tasks.
@@ -49,7 +56,7 @@ pub fn on_demand_layers_in_use(experiment: &Experiment) -> Vec<Layer> {
 /// The layers to which the loads may send tasks.
 pub fn layers_in_use(experiment: &Experiment) -> BTreeSet<Layer> {
     let platform = experiment.platform();
-    let mut used = BTreeSet::new();
+    let mut used = http_layers(experiment);
     for load in &experiment.loads {
         let shape = shape_of(&load.extension);
         let Shape::Fixed { list } = &shape else {
@@ -111,11 +118,24 @@ fn parse_if_calling(text: &str) -> Option<Expression> {
     has_calls.then_some(expression)
 }
 
-/// Reports the first function that a load calls and the file does not declare.
+/// Reports the first function that a load calls and the file does not declare, and the first that serves HTTP instead.
 pub(crate) fn validate(experiment: &Experiment, load: &Load, table: &Reader, diagnostics: &mut Diagnostics) {
     let calling = calling_expressions_of(load);
     let mut calls = calling.iter().flat_map(|calling| calling.expression.calls());
 
+    let mut names = calling
+        .iter()
+        .flat_map(|calling| calling.expression.calls())
+        .map(|(name, _)| name);
+    if let Some(name) = names.find(|name| experiment.serves_http(name)) {
+        let message = format!("`{name}` is deployed for HTTP, so no expression can call it");
+        table
+            .invalid("expr", code::UNKNOWN_FUNCTION, message, diagnostics)
+            .label("called here")
+            .help(format!(
+                "write `request = \"GET /fn/{name}/\"` in place of `expr`"
+            ));
+    }
     if let Some((name, _)) = calls.find(|(name, _)| !is_declared(experiment, name)) {
         table
             .invalid(

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use tally_base::Diagnostic;
 use tally_config::{
@@ -12,7 +13,7 @@ use tally_expression::code;
 
 use crate::experiment::{PlatformExperiment, Settings};
 use crate::expr::{self, Expressions};
-use crate::{explain, fault, functions, plan, settings};
+use crate::{explain, fault, functions, http, plan, settings};
 
 /// The table of changes for comparisons with a live autoscaler.
 const LIVE: &str = "live";
@@ -53,7 +54,7 @@ impl Plugin for Platform {
         let platform_help =
             "Settings of Tally's built-in platform, which is tested if there is no `[target]`.";
         let live_help = "Values that change for every arm of a comparison with a live HorizontalPodAutoscaler: `phases.measure = \"75s\"`.";
-        let expr_help = "The expressions that are sent to Tally's built-in platform; required there.";
+        let expr_help = "The expressions that are sent to Tally's built-in platform; required there, unless the load sends a `request` to a function.";
         vec![
             optional_key(
                 "the file",
@@ -97,17 +98,25 @@ impl Plugin for Platform {
         )
     }
 
+    fn http_timeout(&self, settings: &Extension) -> Option<Duration> {
+        http::timeout(settings.get().ok()?)
+    }
+
     fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension> {
         if is_service {
             load.refuse(
                 &["expr"],
-                "a service is sent `request`, not expressions",
+                "a load sends either `request` or expressions",
                 diagnostics,
             );
             return Some(Extension::new(Expressions::NONE));
         }
         if !load.has("expr") {
-            let help = "add `expr = { kind = \"flat\" }` to test Tally's platform, or `[target]` to test your own service";
+            let help = if load.has("request") || load.has("steps") {
+                "add `[target]` to test your own service, or a function with `http = true` to `functions` of [platform]"
+            } else {
+                "add `expr = { kind = \"flat\" }` to test Tally's platform, or `[target]` to test your own service"
+            };
             load.report_incomplete("`expr` is missing in [[load]]", help, diagnostics);
         }
         load.get::<Expressions>("expr", diagnostics).map(Extension::new)
@@ -135,6 +144,7 @@ impl Plugin for Platform {
         for (load, table) in experiment.loads.iter().zip(loads) {
             functions::validate(experiment, load, table, diagnostics);
         }
+        http::validate(experiment, loads, diagnostics);
         for (fault, table) in experiment.faults.iter().zip(faults) {
             fault::validate(experiment, fault, phases, table, diagnostics);
         }

@@ -117,7 +117,8 @@ settings! {
         /// The service time of the operations. Default: none.
         work: Option<Table<WorkKeys>>;
         /// [Functions](../platform/functions.md#test-it) that `expr` can call: `{ score = "score.wasm" }`. Paths are relative to
-        /// the experiment file. A [synthetic function](../platform/many-functions.md) has a service time instead:
+        /// the experiment file. One that `request` [loads over HTTP](../platform/cgi.md#under-faults), or that has variables, is a table:
+        /// `{ api = { path = "api.wasm", http = true, env = { SALT = "{{ env.SALT }}" } } }`. A [synthetic function](../platform/many-functions.md) has a service time instead:
         /// `{ resize = { mean = "80ms" } }`.
         functions: Vec<Declared> = Kind::Values;
         /// The visibility timeout of a received message.
@@ -230,9 +231,11 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
         .unwrap_or_default();
 
     let mut modules = BTreeMap::new();
+    let mut function_options = BTreeMap::new();
     for function in keys.functions {
         match function {
-            Declared::Module(name, path) => {
+            Declared::Module(name, path, options) => {
+                function_options.extend(options.map(|options| (name.clone(), options)));
                 modules.insert(name, folder.join(path));
             }
             Declared::Synthetic(name, work) => {
@@ -252,6 +255,7 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
 
     Some(Settings {
         functions: modules,
+        function_options,
         platform: config,
         policies: keys.policies.map(|policies| policies.0).unwrap_or_default(),
     })

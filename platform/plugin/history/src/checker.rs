@@ -24,6 +24,8 @@
 //!
 //! The same outcome delivered again from the same outcome record is no finding: delivery is at least once, outcomes are one.
 //!
+//! HTTP requests to functions have [definitions of their own](http).
+//!
 //! # Audit of certificates
 //!
 //! Answers are audited whole. Up to 5,000 certificates (`DEFAULT_AUDIT`) that is every answer; beyond, whole answers drawn by the seed. Flaws:
@@ -36,6 +38,7 @@
 
 mod audit;
 mod entry;
+mod http;
 mod relation;
 mod sample;
 mod stray;
@@ -48,8 +51,11 @@ use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Tr
 use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
-use self::audit::{MISSING_CERTIFICATE, requires_certificates, verifier};
+pub use self::audit::HttpAuditor;
+use self::audit::{AuditResult, MISSING_CERTIFICATE, requires_certificates, verifier};
 use self::entry::{Entry, LaterRead};
+use self::http::HttpCalls;
+pub use self::http::PENDING_STATUS;
 use self::sample::Sample;
 use self::stray::Strays;
 use crate::files::PlatformReader as _;
@@ -169,11 +175,17 @@ pub(crate) struct PlatformChecker {
     conflicting: Finding,
     non_monotonic: Finding,
     strays: Strays,
+    /// None unless the trial loads functions over HTTP.
+    http: Option<HttpCalls>,
 }
 
 impl Checker for PlatformChecker {
     fn observe(&mut self, line: Line<'_>) {
+        if let (Line::Request(record), Some(http)) = (line, &mut self.http) {
+            http.observe_request(record);
+        }
         match line.downcast() {
+            Some(HistoryLine::Call(call)) => self.http.get_or_insert_default().observe_call(call),
             Some(HistoryLine::Op(op)) => self.check_request(op),
             Some(HistoryLine::Read(read)) => self.reads.push(LaterRead::of(read)),
             Some(HistoryLine::Stray(stray)) => self.strays.record_answer(stray),
@@ -187,14 +199,15 @@ impl Checker for PlatformChecker {
         report: &mut CheckReport,
     ) -> Result<Option<CheckResult>> {
         // The platform answers asynchronously. A trial is the platform's if it has platform requests, or has neither
-        // requests nor the contract of a service.
-        report.is_asynchronous |=
-            !self.entries.is_empty() || (report.requests == 0 && trial.reader.contract()?.is_none());
+        // requests nor the contract of a service. With an HTTP load, it is reported as that of a service is.
+        report.is_asynchronous |= self.http.is_none()
+            && (!self.entries.is_empty() || (report.requests == 0 && trial.reader.contract()?.is_none()));
+        let (http_result, http_audit) = self.http.take().map(|http| http.finish(report)).unzip();
         self.entries.sort_unstable();
         self.reads.sort_unstable();
         let keys = trial.reader.keys()?;
         self.retention = keys.as_ref().map(|keys| keys.config.timing.retention);
-        self.audit_certificates(trial, keys.as_ref(), report);
+        self.audit_certificates(trial, keys.as_ref(), http_audit.unwrap_or_default(), report);
         let (entries, reads) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.reads));
         let (events, _) = trial.reader.events()?;
         report.requests += self.cross_check(&entries, &reads, &events);
@@ -233,8 +246,8 @@ impl Checker for PlatformChecker {
         ] {
             finding.absorb(found);
         }
-        // A checker's own result would count as proven, but an answer that is lost here may merely be outstanding.
-        Ok(None)
+        // A checker's own result would count as proven, but an expression that is lost here may merely be outstanding.
+        Ok(http_result)
     }
 }
 
@@ -251,12 +264,19 @@ impl PlatformChecker {
             sample,
             oracle: trial.reader.oracle()?,
             expected: trial.options.expected.clone(),
+            http: trial.reader.http_functions()?.map(|_| HttpCalls::default()),
             ..Self::default()
         }))
     }
 
-    /// Audits the sampled answers; the entries must be sorted.
-    fn audit_certificates(&mut self, trial: &Trial<'_>, keys: Option<&TrialKeys>, report: &mut CheckReport) {
+    /// Audits the sampled answers, and reports them together with the audit `of_http` requests. The entries must be sorted.
+    fn audit_certificates(
+        &mut self,
+        trial: &Trial<'_>,
+        keys: Option<&TrialKeys>,
+        of_http: AuditResult,
+        report: &mut CheckReport,
+    ) {
         let sample = &mut self.sample;
         if report.gaps.torn_history {
             // The certificates are in another file, which may have lines whose history line was lost in a crash.
@@ -284,13 +304,14 @@ impl PlatformChecker {
                 report.gaps.others.push(message.to_owned());
             }
         }
-        let flaws = audited.flaws.into_iter();
+        let answers = sample.answers.len() as u64 + of_http.answers;
+        audited.merge(of_http);
         let audit = Audit {
-            answers: sample.answers.len() as u64,
+            answers,
             answers_audited: audited.answers,
             certificates_audited: audited.certificates,
             uncertified: audited.uncertified,
-            flaws: flaws.map(|(name, found)| (name.to_owned(), found)).collect(),
+            flaws: audited.flaws,
         };
         audit.add_to(report);
     }

@@ -6,8 +6,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
 use tally_model::Observation;
+use tally_model::function::Versions;
 
 use crate::hpa::HpaLine;
+use crate::http_call::HttpCall;
 use crate::oracle::Oracle;
 use crate::record::{CertificateLine, HistoryLine, Operation, Read, Stray, TrialKeys};
 
@@ -16,6 +18,7 @@ pub(crate) const EVENTS: &str = "events.jsonl";
 const SIMULATION: &str = "simulation.json";
 const KEYS: &str = "keys.json";
 const CALLS: &str = "calls.json";
+const HTTP_FUNCTIONS: &str = "http-functions.json";
 const HPA: &str = "hpa.jsonl";
 const KIND: &str = "kind.json";
 
@@ -35,6 +38,10 @@ pub trait PlatformWriter {
     fn read(&mut self, read: Read) -> Result<()>;
     /// Records an answer under an id that no request is known to have.
     fn stray(&mut self, stray: Stray) -> Result<()>;
+    /// Records what became of an accepted HTTP request.
+    fn http_call(&mut self, call: HttpCall) -> Result<()>;
+    /// Writes `http-functions.json`: the version of each function that is deployed for HTTP, in a trial that loads them.
+    fn http_functions(&self, versions: &Versions) -> Result<()>;
     /// Records an observation of the platform.
     fn event(&mut self, event: &Observation) -> Result<()>;
     /// Replaces `keys.json`. Call it whenever a set record is new, so that the certificates can be verified even after a crash.
@@ -74,6 +81,14 @@ impl PlatformWriter for TrialWriter {
         self.plugin_line(&HistoryLine::Stray(stray))
     }
 
+    fn http_call(&mut self, call: HttpCall) -> Result<()> {
+        self.plugin_line(&HistoryLine::Call(call))
+    }
+
+    fn http_functions(&self, versions: &Versions) -> Result<()> {
+        self.document(HTTP_FUNCTIONS, versions)
+    }
+
     fn event(&mut self, event: &Observation) -> Result<()> {
         self.lines(EVENTS)?.line(event)
     }
@@ -110,6 +125,8 @@ pub trait PlatformReader {
     fn keys(&self) -> Result<Option<TrialKeys>>;
     /// `calls.json`.
     fn oracle(&self) -> Result<Oracle>;
+    /// `http-functions.json`; none unless the trial has an HTTP load.
+    fn http_functions(&self) -> Result<Option<Versions>>;
     /// The inputs and decisions of live autoscalers.
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)>;
     /// `kind.json`.
@@ -133,6 +150,10 @@ impl PlatformReader for TrialReader {
 
     fn oracle(&self) -> Result<Oracle> {
         Ok(self.document(CALLS)?.unwrap_or_default())
+    }
+
+    fn http_functions(&self) -> Result<Option<Versions>> {
+        self.document(HTTP_FUNCTIONS)
     }
 
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)> {

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! trials/0001/
-//!   history.jsonl.zst        HistoryLine: every request, later read and stray answer, without tasks
+//!   history.jsonl.zst        HistoryLine: every request, later read, stray answer and HTTP call, without tasks
 //!   certificates.jsonl.zst   CertificateLine: the tasks of every answer, with certificates
 //!   events.jsonl             the platform's observations, shifted to the start of the trial
 //!   keys.json                TrialKeys
 //!   calls.json               Oracle, in a trial that calls functions
+//!   http-functions.json      the versions of the functions, in a trial with an HTTP load
 //!   hpa.jsonl                HpaLine, in a trial with live autoscalers
 //!   kind.json                KindConditions, in a trial on kind
 //!   simulation.json          in a simulated trial
@@ -18,6 +19,7 @@ mod events;
 mod fault;
 mod files;
 mod hpa;
+mod http_call;
 mod measurements;
 pub mod metric;
 mod oracle;
@@ -27,10 +29,11 @@ pub mod reference;
 mod scaling;
 mod tasks;
 
-pub use checker::Audit;
+pub use checker::{Audit, HttpAuditor, PENDING_STATUS};
 pub use fault::PlatformFault;
 pub use files::{KindConditions, PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};
+pub use http_call::{CertificateCheck, Comparison, Found, HttpCall, Obstacle};
 pub use measurements::{PlatformHistory, layers, view_changes};
 pub use oracle::Oracle;
 pub use reaction::{ScaleUp, Stage, scale_ups};

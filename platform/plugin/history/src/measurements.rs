@@ -48,7 +48,7 @@ impl Plugin for PlatformHistory {
     }
 
     fn line_kinds(&self) -> &'static [&'static str] {
-        &["op", "read", "stray"]
+        &["op", "read", "stray", "call"]
     }
 
     fn parse(&self, line: &[u8]) -> serde_json::Result<Box<dyn PluginLine>> {
@@ -67,7 +67,7 @@ impl Plugin for PlatformHistory {
         let (events, _) = trial.events()?;
         let config = trial.keys()?.map(|keys| keys.config);
         // The samples of a service have the platform's fields only as placeholders.
-        let is_service = trial.contract()?.is_some();
+        let is_service = trial.contract()?.is_some() && trial.http_functions()?.is_none();
         let samples = if is_service { Vec::new() } else { trial.series()?.0 };
         Ok(Box::new(PlatformMeasurements {
             layers,

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 use tally_history::{End, Extra, PluginLine, Row, Sample, Timing};
 use tally_model::{CertifiedTask, Failure, Layer, Outcome, PlatformConfig, RequestId, SetRecord};
 
+use crate::http_call::HttpCall;
+
 /// What the client knows about a request. In this crate an [`Outcome`] is the value of an expression; a named error counts as `Ok`.
 pub type RequestOutcome = tally_history::Outcome;
 
@@ -24,6 +26,8 @@ pub enum HistoryLine {
     Read(Read),
     /// An answer under an id that no request is known to have.
     Stray(Stray),
+    /// What became of an HTTP request that the platform accepted.
+    Call(HttpCall),
 }
 
 impl PluginLine for HistoryLine {

@@ -29,6 +29,7 @@ use cluster::{ClusterFault, ClusterMembers, PodAction};
 pub(crate) use cluster::{Timers, require_local_nodes};
 use control_plane::ControlPlaneFault;
 pub use impact::Impact;
+pub(crate) use impact::{Answered, HttpTraffic};
 use local::{LocalFault, Supervisor};
 use member::MemberFault;
 pub use victims::{Selection, Victim};

@@ -1,23 +1,25 @@
-//! Prepares the WebAssembly functions that an experiment's expressions call.
+//! Prepares the WebAssembly functions of an experiment.
 //!
-//! Before the load, each such expression is computed in this process. The results form the oracle against which the
+//! Before the load, each expression that calls one is computed in this process. The results form the oracle against which the
 //! platform's answers are checked. The modules are then deployed. A synthetic function has only a service time, and no
 //! module.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tally_config::Experiment;
 use tally_core::Context;
 use tally_expression::Call;
-use tally_model::function::{Function, Version, Versions};
+use tally_model::function::{Function, Variables, Version, Versions};
 use tally_model::{Failure, Job, Outcome};
 use tally_platform_config::{CallingExpression, ECHO, PlatformExperiment as _, calling_expressions};
 use tally_platform_history::{Oracle, Reference};
 use tally_trial::TrialError;
-use tally_wasm::{ECHO_MODULE, Program, read_module, version_of};
+use tally_wasm::{Completion, ECHO_MODULE};
 
 use crate::gateway::Client;
+use crate::modules::{Module, Modules};
 use crate::world::World;
 
 /// Long enough for the largest module on a slow disk.
@@ -26,29 +28,27 @@ const DEPLOY_TIMEOUT: Duration = Duration::from_mins(1);
 /// The compiled modules of an experiment, and the expressions that call them.
 #[derive(Debug, Default)]
 pub struct Functions {
-    /// The bytes and the compiled form of each module, by function name.
-    modules: BTreeMap<String, (Vec<u8>, Program)>,
-    /// The version of every function, including the synthetic ones.
+    /// By function name.
+    modules: BTreeMap<String, Arc<Module>>,
+    /// The version of every function, including the synthetic ones. That of a function with variables is provisional until it
+    /// is deployed.
     versions: Versions,
     expressions: Vec<CallingExpression>,
     call_time_limit: Duration,
 }
 
 impl Functions {
-    /// Reads and compiles the modules.
+    /// Reads and compiles those of its modules that `modules` does not have yet.
     ///
     /// # Errors
     /// The first that cannot be a function.
-    pub fn of(experiment: &Experiment) -> Result<Self, String> {
+    pub fn of(experiment: &Experiment, modules: &Modules) -> Result<Self, String> {
         let mut functions = Self {
             call_time_limit: experiment.platform().call_time_limit(),
             ..Self::default()
         };
         for (name, path) in experiment.functions() {
-            read_module(path)
-                .map_err(|error| error.to_string())
-                .and_then(|module| functions.add(name, module))
-                .map_err(|problem| format!("function `{name}`: {}: {problem}", path.display()))?;
+            functions.add(name, modules.get(experiment, name, path)?);
         }
 
         for name in experiment.platform().functions.keys() {
@@ -60,16 +60,48 @@ impl Functions {
         let calls_echo =
             |calling: &CallingExpression| calling.expression.calls().any(|(name, _)| name == ECHO);
         if !functions.versions.contains_key(ECHO) && functions.expressions.iter().any(calls_echo) {
-            functions.add(ECHO, ECHO_MODULE.to_vec())?;
+            functions.add(
+                ECHO,
+                Arc::new(Module::new(ECHO_MODULE.to_vec(), false, Variables::default())?),
+            );
         }
         Ok(functions)
     }
 
-    fn add(&mut self, name: &str, module: Vec<u8>) -> Result<(), String> {
-        let program = Program::compile(&module).map_err(|error| error.to_string())?;
-        self.versions.insert(name.to_owned(), version_of(&module));
-        self.modules.insert(name.to_owned(), (module, program));
-        Ok(())
+    fn add(&mut self, name: &str, module: Arc<Module>) {
+        self.versions.insert(name.to_owned(), module.unsalted_version);
+        self.modules.insert(name.to_owned(), module);
+    }
+
+    /// Whether the answers of expressions depend on versions that only the deployment decides.
+    pub(crate) fn has_provisional_answers(&self) -> bool {
+        self.modules
+            .values()
+            .any(|module| !module.is_http && !module.variables.is_empty())
+    }
+
+    /// The versions of the functions that serve HTTP.
+    pub(crate) fn http_versions(&self) -> Versions {
+        let serving_http = self.modules.iter().filter(|(_, module)| module.is_http);
+        serving_http
+            .map(|(name, _)| (name.clone(), self.versions[name]))
+            .collect()
+    }
+
+    /// Whether `call` is one of a module that was deployed here.
+    pub(crate) fn has_module_of(&self, call: &Call) -> bool {
+        self.modules.contains_key(&call.name) && self.versions[&call.name] == call.version
+    }
+
+    /// Runs a call in this process; none if its function has no module, or if time or memory ran out.
+    pub(crate) fn complete(&self, call: &Call) -> Option<Completion> {
+        let completion = self
+            .modules
+            .get(&call.name)?
+            .program
+            .call(call, self.call_time_limit)
+            .ok()?;
+        (completion.outcome != Outcome::Error(Failure::Deadline)).then_some(completion)
     }
 
     /// Computes every expression once.
@@ -106,7 +138,7 @@ impl Functions {
             _ => return Ok(tally_expression::compute(job)),
         };
 
-        let (_, program) = &self.modules[&call.name];
+        let program = &self.modules[&call.name].program;
         let completion = program.call(&call, self.call_time_limit);
         let completion = completion.map_err(|error| TrialError::Environment(error.to_string()))?;
         if completion.outcome == Outcome::Error(Failure::Deadline) {
@@ -120,7 +152,7 @@ impl Functions {
     }
 
     /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
-    pub(crate) fn deploy(&self, world: &dyn World) -> Result<(), String> {
+    pub(crate) fn deploy(&mut self, world: &dyn World) -> Result<(), String> {
         let mut client = Client::new(world.http(), DEPLOY_TIMEOUT);
         // The gateway refuses calls of an ambiguous name, which must not count against the platform.
         let synthetic_names = self
@@ -136,31 +168,53 @@ impl Functions {
             }
         }
 
-        for (name, (module, _)) in &self.modules {
-            let path = format!("/v1/functions/{name}");
-            let mut reply = client.get(&path).map_err(|error| error.to_string())?;
-            if reply.status == 404 {
-                reply = client
-                    .change_function("PUT", &path, world.deploy_token().as_deref(), module)
-                    .map_err(|error| error.to_string())?;
-            }
-
-            let Ok(deployed) = serde_json::from_slice::<Function>(&reply.body) else {
-                let body = String::from_utf8_lossy(&reply.body);
-                return Err(format!(
-                    "function `{name}` was not deployed: {} {body:.500}",
-                    reply.status
-                ));
-            };
-            // Expressions cannot call a function that was deployed to serve HTTP, even if the module is the same.
-            if deployed.version != self.versions[name] || deployed.http {
-                return Err(format!(
-                    "the platform has another function `{name}`; replace it with `tally deploy`, or leave out --attach"
-                ));
-            }
+        let token = world.deploy_token();
+        for (name, module) in &self.modules {
+            let version = deploy_module(&mut client, token.as_deref(), name, module)?;
+            self.versions.insert(name.clone(), version);
         }
         Ok(())
     }
+}
+
+/// Deploys a module unless the platform has it already, and returns its version there.
+fn deploy_module(
+    client: &mut Client,
+    token: Option<&str>,
+    name: &str,
+    module: &Module,
+) -> Result<Version, String> {
+    let path = format!("/v1/functions/{name}");
+    let mut reply = client.get(&path).map_err(|error| error.to_string())?;
+    let is_new = reply.status == 404;
+    if is_new {
+        let path = if module.is_http { path + "?http=true" } else { path };
+        reply = client
+            .change_function_with_variables("PUT", &path, token, &module.variables, &module.bytes)
+            .map_err(|error| error.to_string())?;
+    }
+
+    let Ok(deployed) = serde_json::from_slice::<Function>(&reply.body) else {
+        let body = String::from_utf8_lossy(&reply.body);
+        return Err(format!(
+            "function `{name}` was not deployed: {} {body:.500}",
+            reply.status
+        ));
+    };
+    if module.variables.is_empty() {
+        if deployed.version != module.unsalted_version || deployed.http != module.is_http {
+            return Err(format!(
+                "the platform has another function `{name}`; replace it with `tally deploy`, or leave out --attach"
+            ));
+        }
+    } else if is_new {
+        module.first_deployed_version.get_or_init(|| deployed.version);
+    } else if module.first_deployed_version.get() != Some(&deployed.version) {
+        return Err(format!(
+            "the platform has a function `{name}`, whose variables it does not reveal; run `tally functions --remove {name}`, or leave out --attach"
+        ));
+    }
+    Ok(deployed.version)
 }
 
 /// Checks the computed answer against the one that the experiment states. A failure is accepted only if it is stated:

@@ -77,6 +77,8 @@ pub(crate) struct Requests {
 enum Origin {
     /// The scheduled requests of a plan.
     Plan(Arc<Plan>),
+    /// Those with these numbers, in a plan whose other requests go to functions over HTTP.
+    PartOfPlan(Arc<Plan>, Arc<[u64]>),
     /// The users' requests in round-robin order, numbered from `first_number`. Each user belongs to one agent.
     Closed {
         first_number: u64,
@@ -93,6 +95,7 @@ impl Source for Requests {
     fn len(&self) -> usize {
         match &self.origin {
             Origin::Plan(plan) => self.share.len(plan.schedule.len() as u64) as usize,
+            Origin::PartOfPlan(_, numbers) => self.share.len(numbers.len() as u64) as usize,
             Origin::Closed { requests, users, .. } => {
                 let rounds = requests.len() / (*users).max(1) as usize;
                 rounds * self.own_user_count(*users)
@@ -102,12 +105,9 @@ impl Source for Requests {
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
         match &self.origin {
-            Origin::Plan(plan) => {
-                let n = self.share.nth(index as u64);
-                ScheduledRequest {
-                    n,
-                    due_ns: plan.schedule.get(n).map_or(0, |planned| planned.due),
-                }
+            Origin::Plan(plan) => scheduled_in(plan, self.share.nth(index as u64)),
+            Origin::PartOfPlan(plan, numbers) => {
+                scheduled_in(plan, numbers[self.share.nth(index as u64) as usize])
             }
             Origin::Closed {
                 first_number,
@@ -130,7 +130,7 @@ impl Source for Requests {
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
         let n = self.scheduled(index).n;
         let payload = match &self.origin {
-            Origin::Plan(plan) => plan
+            Origin::Plan(plan) | Origin::PartOfPlan(plan, _) => plan
                 .schedule
                 .get(n)
                 .map(|planned| (planned.payload, planned.seed)),
@@ -156,6 +156,13 @@ impl Source for Requests {
     }
 }
 
+fn scheduled_in(plan: &Plan, n: u64) -> ScheduledRequest {
+    ScheduledRequest {
+        n,
+        due_ns: plan.schedule.get(n).map_or(0, |planned| planned.due),
+    }
+}
+
 impl Requests {
     /// How many of `users` belong to this share.
     fn own_user_count(&self, users: u32) -> usize {
@@ -166,12 +173,14 @@ impl Requests {
     pub(crate) fn planned(&self, n: u64) -> Option<PlannedRequest> {
         let agents = self.address.agent_count.max(1);
         match &self.origin {
-            Origin::Plan(plan) => plan.schedule.get(n).map(|planned| PlannedRequest {
-                load: planned.load as u16,
-                expression: planned.payload.to_owned(),
-                work_key: planned.seed,
-                agent: Share::part_of_request(n, agents),
-            }),
+            Origin::Plan(plan) | Origin::PartOfPlan(plan, _) => {
+                plan.schedule.get(n).map(|planned| PlannedRequest {
+                    load: planned.load as u16,
+                    expression: planned.payload.to_owned(),
+                    work_key: planned.seed,
+                    agent: Share::part_of_request(n, agents),
+                })
+            }
             Origin::Closed {
                 first_number,
                 users,
@@ -214,10 +223,20 @@ pub(crate) fn from_plan(
         }
         Ok(())
     };
+    let sends_expressions = |load: u32| !plan.loads[load as usize].is_http;
+    let open_loads = if plan.loads.iter().any(|load| load.is_http) {
+        let expressions = plan
+            .schedule
+            .iter()
+            .filter(|request| sends_expressions(request.load));
+        Origin::PartOfPlan(Arc::clone(plan), expressions.map(|request| request.n).collect())
+    } else {
+        Origin::Plan(Arc::clone(plan))
+    };
     // Open loads do not wait for answers, so the smallest answer queue will do.
-    add_lane(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
+    add_lane(open_loads, Loop::Open, 1)?;
     let mut next_number = plan.schedule.len() as u64;
-    for load in &plan.closed {
+    for load in plan.closed.iter().filter(|load| sends_expressions(load.load)) {
         let requests = closed_load_payloads(load);
         let first_number = next_number;
         next_number += requests.len() as u64;

@@ -14,7 +14,7 @@ use tally_config::Share;
 use tally_core::Context as _;
 use tally_history::FaultRecord;
 use tally_model::{Layer, Operation};
-use tally_platform_config::{PlatformExperiment, calling_expressions, on_demand_layers_in_use};
+use tally_platform_config::{PlatformExperiment, calls_functions, on_demand_layers_in_use};
 use tally_platform_history::PlatformWriter as _;
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
@@ -41,7 +41,7 @@ pub(crate) struct PlatformLoad<'a> {
     recorder: Recorder,
     /// Reports that the stream has missed answers, which trigger a reread.
     missed: Missed,
-    /// Whether any expression calls a function.
+    /// Whether any load calls a function.
     has_calls: bool,
     /// The answer stream, from `connect` until `listen` takes it. `None` if agents receive the answers.
     subscription: Mutex<Option<Subscription>>,
@@ -64,7 +64,7 @@ impl<'a> PlatformLoad<'a> {
             world,
             driver,
             missed: Missed::new(),
-            has_calls: !calling_expressions(trial.experiment).is_empty(),
+            has_calls: calls_functions(trial.experiment),
             subscription: Mutex::default(),
         })
     }
@@ -85,6 +85,45 @@ impl<'a> PlatformLoad<'a> {
         if let Err(problem) = self.world.activate(layers) {
             trial.event(&problem);
         }
+    }
+
+    /// Begins a wait for missing answers.
+    pub(crate) fn drain_deadline(&self, now: tally_model::Instant) -> DrainDeadline {
+        let slowest_operation = if self.has_calls {
+            Operation::Call
+        } else {
+            Operation::Add
+        };
+        let platform = self.trial.experiment.platform();
+        let timing = platform.timing_of(platform.layer_of(slowest_operation));
+        DrainDeadline::new(now, self.trial.plan.phases.drain, &timing)
+    }
+
+    /// Writes the platform's events, shifted to trial time, and uses them to add detection and recovery to `faults`.
+    pub(crate) fn complete_with(&self, faults: &mut [FaultRecord], http: Option<fault::HttpTraffic>) {
+        let trial = self.trial;
+        let trial_start = trial.start().unix_ns;
+        self.world.catch_up();
+        let mut observations = self.world.observations();
+        for observation in &mut observations {
+            observation.at =
+                tally_model::Instant::from_nanos(observation.at.as_nanos().saturating_sub(trial_start));
+        }
+        observations.sort_by_key(|observation| observation.at);
+        if let Some(impact) = self.recorder.take_impact() {
+            match http {
+                Some(http) => impact.explain_with_http(faults, &observations, &http),
+                None => impact.explain(faults, &observations),
+            }
+        }
+        for observation in &observations {
+            trial.write(|writer| writer.event(observation));
+        }
+        let autoscalers = self.world.autoscalers(trial_start);
+        if !autoscalers.is_empty() {
+            trial.write(|writer| writer.autoscalers(&autoscalers));
+        }
+        self.recorder.finish();
     }
 
     fn record(&self, event: Event) {
@@ -162,17 +201,8 @@ impl Load for PlatformLoad<'_> {
         let trial = self.trial;
         let planned_drain = trial.plan.phases.drain;
         let now = || tally_model::Instant::from_nanos(trial.now());
-        let slowest_operation = if self.has_calls {
-            Operation::Call
-        } else {
-            Operation::Add
-        };
         let platform = trial.experiment.platform();
-        let mut deadline = DrainDeadline::new(
-            now(),
-            planned_drain,
-            &platform.timing_of(platform.layer_of(slowest_operation)),
-        );
+        let mut deadline = self.drain_deadline(now());
 
         let cx = trial.with_grace(2 * CANCELLATION_GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
@@ -220,28 +250,8 @@ impl Load for PlatformLoad<'_> {
         ));
     }
 
-    /// Writes the platform's events, shifted to trial time, and uses them to add detection and recovery to `faults`.
     fn complete(&self, faults: &mut [FaultRecord]) {
-        let trial = self.trial;
-        let trial_start = trial.start().unix_ns;
-        self.world.catch_up();
-        let mut observations = self.world.observations();
-        for observation in &mut observations {
-            observation.at =
-                tally_model::Instant::from_nanos(observation.at.as_nanos().saturating_sub(trial_start));
-        }
-        observations.sort_by_key(|observation| observation.at);
-        if let Some(impact) = self.recorder.take_impact() {
-            impact.explain(faults, &observations);
-        }
-        for observation in &observations {
-            trial.write(|writer| writer.event(observation));
-        }
-        let autoscalers = self.world.autoscalers(trial_start);
-        if !autoscalers.is_empty() {
-            trial.write(|writer| writer.autoscalers(&autoscalers));
-        }
-        self.recorder.finish();
+        self.complete_with(faults, None);
     }
 
     fn warnings(&self) -> Vec<(String, String)> {

@@ -91,13 +91,23 @@ impl<'a> Sampler<'a> {
             }
         }
         if self.records.len() > count_before {
-            let keys = TrialKeys {
-                schema_version: SCHEMA_VERSION,
-                cluster: self.platform_id.clone(),
-                config: self.trial.experiment.platform().clone(),
-                sets: self.records.clone(),
-            };
+            let keys = self.keys();
             self.trial.write(|writer| writer.keys(&keys));
+        }
+    }
+
+    /// The keys of all sets so far, including any that are newer than the last sample.
+    pub(crate) fn current_keys(&mut self) -> TrialKeys {
+        self.record_sets();
+        self.keys()
+    }
+
+    fn keys(&self) -> TrialKeys {
+        TrialKeys {
+            schema_version: SCHEMA_VERSION,
+            cluster: self.platform_id.clone(),
+            config: self.trial.experiment.platform().clone(),
+            sets: self.records.clone(),
         }
     }
 }

@@ -16,7 +16,9 @@ use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 use crate::attached::{PolicySwitch, attached};
 use crate::deploy::{Arm, ClusterTarget, kind_conditions, start};
 use crate::functions::Functions;
+use crate::http_load::{HttpClient, HttpLoad};
 use crate::load::PlatformLoad;
+use crate::modules::Modules;
 use crate::own_policy::with_absolute_path;
 use crate::ready::wait_until_ready;
 use crate::sampler::Sampler;
@@ -32,11 +34,13 @@ pub struct Platform {
     pub attach: bool,
     /// The cluster, and the objects that make the workers there; none for this host.
     pub cluster: Option<(ClusterTarget, Arm)>,
+    /// The modules that the run has read so far.
+    pub modules: Modules,
 }
 
 impl Target for Platform {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
-        let functions = Functions::of(trial.experiment).map_err(TrialError::Refused)?;
+        let functions = Functions::of(trial.experiment, &self.modules).map_err(TrialError::Refused)?;
         let oracle = functions.oracle(trial)?;
 
         let config = trial.experiment.platform();
@@ -70,24 +74,20 @@ impl Target for Platform {
             }
         };
 
-        let running = Box::new(RunningPlatform {
+        let mut running = Box::new(RunningPlatform {
             sampler: Mutex::new(Sampler::new(trial, world.as_ref())),
             started: Mutex::new(started),
             is_descendant: self.cluster.is_none() && !self.attach,
             cluster: self.cluster.as_ref(),
             trial,
             world,
+            functions,
             oracle,
+            http: None,
             policy_switch,
         });
 
-        let prepared = match running.world.check_faults(&trial.plan.faults) {
-            Ok(()) => functions
-                .deploy(running.world.as_ref())
-                .map_err(TrialError::Setup),
-            Err(refusal) => Err(TrialError::Refused(refusal.to_string())),
-        };
-        if let Err(error) = prepared {
+        if let Err(error) = running.prepare() {
             running.stop().unwrap_or_else(|problem| trial.event(&problem));
             return Err(error);
         }
@@ -129,8 +129,11 @@ struct RunningPlatform<'a> {
     trial: &'a Trial<'a>,
     /// Access to the platform, wherever it runs.
     world: Box<dyn World>,
+    functions: Functions,
     /// The correct answers to the expressions that call functions.
     oracle: Oracle,
+    /// The client of the loads that send HTTP requests, if there are any.
+    http: Option<HttpClient<'a>>,
     sampler: Mutex<Sampler<'a>>,
     /// The handle that stops the platform; `None` if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
@@ -138,6 +141,25 @@ struct RunningPlatform<'a> {
     /// Whether the platform's processes descend from this process.
     is_descendant: bool,
     cluster: Option<&'a (ClusterTarget, Arm)>,
+}
+
+impl RunningPlatform<'_> {
+    /// Checks that the faults can reach it, and deploys the functions.
+    fn prepare(&mut self) -> Result<(), TrialError> {
+        let (trial, world) = (self.trial, self.world.as_ref());
+        world
+            .check_faults(&trial.plan.faults)
+            .map_err(|refusal| TrialError::Refused(refusal.to_string()))?;
+        self.functions.deploy(world).map_err(TrialError::Setup)?;
+        if self.functions.has_provisional_answers() {
+            self.oracle = self.functions.oracle(trial)?;
+        }
+        let requests = trial.experiment.plugin_requests();
+        self.http = requests
+            .map(|requests| HttpClient::new(trial, requests, world))
+            .transpose()?;
+        Ok(())
+    }
 }
 
 impl Deployment for RunningPlatform<'_> {
@@ -154,7 +176,22 @@ impl Deployment for RunningPlatform<'_> {
                 .writer()?
                 .write(|writer| writer.kind_conditions(conditions));
         }
-        Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
+        let world = self.world.as_ref();
+        let Some(http) = &self.http else {
+            return Ok(Box::new(PlatformLoad::new(self.trial, world)?));
+        };
+        let current_keys = || {
+            self.sampler
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .current_keys()
+        };
+        Ok(Box::new(HttpLoad::new(
+            http,
+            world,
+            &self.functions,
+            current_keys,
+        )?))
     }
 
     fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {

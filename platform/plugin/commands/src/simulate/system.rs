@@ -5,7 +5,7 @@ use std::path::Path;
 use tally_core::Context as _;
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformWriter as _;
-use tally_platform_target::Functions;
+use tally_platform_target::{Functions, Modules};
 use tally_simulated::Costs;
 use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
@@ -19,6 +19,7 @@ pub(crate) struct Simulated<'a> {
     pub(crate) costs: Costs,
     /// The directory that may hold a calibration.
     pub(crate) runs_dir: Option<&'a Path>,
+    pub(crate) modules: &'a Modules,
     pub(crate) interrupt: Interrupt,
     pub(crate) watch: &'a Watch<'a>,
 }
@@ -39,7 +40,7 @@ impl Simulated<'_> {
             }
             _ => None,
         };
-        let functions = Functions::of(trial.experiment).map_err(TrialError::Refused)?;
+        let functions = Functions::of(trial.experiment, self.modules).map_err(TrialError::Refused)?;
         let oracle = functions.oracle(trial)?;
         let writer = trial.create_record()?;
         if oracle.has_calls() {

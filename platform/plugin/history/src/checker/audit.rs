@@ -12,6 +12,7 @@ use tally_model::{CertifiedTask, Failure, Operation, Outcome, Protocol, RequestI
 use super::entry::Entry;
 use super::sample::Sample;
 use super::{NoteWithId as _, SampledAnswer, quoted_outcome};
+use crate::http_call::CertificateCheck;
 use crate::oracle::Oracle;
 use crate::record::{CertificateLine, TrialKeys};
 use crate::reference::{Reference, ReferenceTask, trace};
@@ -25,7 +26,7 @@ pub(super) struct AuditResult {
     pub(super) answers: u64,
     pub(super) certificates: u64,
     pub(super) uncertified: u64,
-    pub(super) flaws: BTreeMap<&'static str, Finding>,
+    pub(super) flaws: BTreeMap<String, Finding>,
 }
 
 impl AuditResult {
@@ -96,7 +97,7 @@ impl Auditor<'_> {
         let (n, id) = self.current_answer;
         self.found
             .flaws
-            .entry(name)
+            .entry(name.to_owned())
             .or_default()
             .note_id(n, id, || detail.to_owned());
     }
@@ -204,13 +205,7 @@ impl Auditor<'_> {
             return;
         };
         self.found.certificates += 1;
-        let verdict = match hexadecimal::decode(text) {
-            Some(bytes) => verifier
-                .verify(task.set, &task.job, &task.outcome, &bytes)
-                .map(|_| ()),
-            None => Err(CertificateError::Malformed),
-        };
-        if let Err(flaw) = verdict {
+        if let Err(flaw) = verify(verifier, task, text) {
             self.report_flaw(flaw_name(flaw), &format!("task {index} by {}: {flaw}", task.set));
         }
     }
@@ -255,6 +250,52 @@ impl Auditor<'_> {
                 "incomplete",
                 &format!("the task that ended in {failure} is missing"),
             );
+        }
+    }
+}
+
+/// Verifies the `certificate` of a task, which is in hexadecimal digits.
+fn verify(verifier: &mut Verifier, task: &CertifiedTask, certificate: &str) -> Result<(), CertificateError> {
+    let bytes = hexadecimal::decode(certificate).ok_or(CertificateError::Malformed)?;
+    verifier
+        .verify(task.set, &task.job, &task.outcome, &bytes)
+        .map(drop)
+}
+
+/// Verifies the certificates of HTTP requests, which the record cannot keep for a later audit.
+#[derive(Debug)]
+pub struct HttpAuditor {
+    verifier: Verifier,
+    requires_certificates: bool,
+}
+
+impl HttpAuditor {
+    /// None if the keys are unusable.
+    pub fn new(keys: &TrialKeys) -> Option<Self> {
+        Some(Self {
+            verifier: verifier(keys)?,
+            requires_certificates: requires_certificates(Some(keys)),
+        })
+    }
+
+    /// Checks that `task` belongs to the request `id`, and that a quorum has signed its outcome.
+    pub fn check(&mut self, id: RequestId, task: &CertifiedTask) -> CertificateCheck {
+        let flawed = |name: &str, detail: String| CertificateCheck::Flawed {
+            name: name.to_owned(),
+            detail,
+        };
+        if task.job.task.request != id {
+            return flawed("other_task", "its task belongs to another request".to_owned());
+        }
+        match &task.certificate {
+            None if self.requires_certificates => {
+                flawed(MISSING_CERTIFICATE, "its task has no certificate".to_owned())
+            }
+            None => CertificateCheck::NotIssued,
+            Some(text) => match verify(&mut self.verifier, task, text) {
+                Ok(()) => CertificateCheck::Valid,
+                Err(flaw) => flawed(flaw_name(flaw), format!("its task by {}: {flaw}", task.set)),
+            },
         }
     }
 }
@@ -325,7 +366,7 @@ pub(super) fn report_missing_tasks(entries: &[Entry], answers: &[u64], audited: 
             let detail = || "a value without tasks and certificates".into();
             audited
                 .flaws
-                .entry(MISSING_CERTIFICATE)
+                .entry(MISSING_CERTIFICATE.to_owned())
                 .or_default()
                 .note_id(entry.n, entry.id(), detail);
         }

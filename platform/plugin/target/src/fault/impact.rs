@@ -6,10 +6,11 @@
 //! `effective` and `healed` are already filled in: they say when the injector confirmed the fault's effect and its end.
 //! Times are nanoseconds since the trial began.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use tally_history::{Contract, Effect, FaultRecord, Promises, RecordedKind, Timeline};
-use tally_model::{NodeId, Observation, SetId, Step};
+use tally_model::{Layer, NodeId, Observation, SetId, Step};
 use tally_platform_history::{Operation, PlatformFault as _};
 
 /// What the clients saw, as far as the fault log needs it.
@@ -50,17 +51,86 @@ impl Impact {
         explain(records, observations, &self.answered);
         self.timeline.record_recoveries_with_repairs(records);
     }
+
+    /// Like [`Self::explain`], for a trial with an HTTP load. A fault of members then counts only if its victims served
+    /// requests: those of the HTTP load in the layers that it uses, and expressions in the others.
+    pub(crate) fn explain_with_http(
+        &self,
+        records: &mut [FaultRecord],
+        observations: &[Observation],
+        http: &HttpTraffic,
+    ) {
+        explain(
+            records,
+            observations,
+            &[&self.answered[..], &http.requests].concat(),
+        );
+        for record in &mut *records {
+            let is_in_http_layer = victim_sets(record)
+                .iter()
+                .any(|set| http.layers.contains(&set.layer));
+            if is_in_http_layer {
+                require_traffic(record, &http.requests, "HTTP request");
+            } else {
+                require_traffic(record, &self.answered, "request");
+            }
+        }
+        self.timeline.record_recoveries_with_repairs(records);
+    }
+}
+
+/// The HTTP requests that the platform accepted.
+#[derive(Debug)]
+pub(crate) struct HttpTraffic {
+    /// The layers that take them.
+    pub(crate) layers: BTreeSet<Layer>,
+    pub(crate) requests: Vec<Answered>,
+}
+
+/// Notes a problem unless one of `requests` went through a victim's set during the fault. `noun` names such a request.
+fn require_traffic(record: &mut FaultRecord, requests: &[Answered], noun: &str) {
+    let sets = victim_sets(record);
+    let Some(took_effect_at) = effective_at(record).filter(|_| !sets.is_empty()) else {
+        return;
+    };
+    let healed_at = record.healed.as_ref().map_or(0, |effect| effect.at);
+    let end = healed_at.max(took_effect_at.saturating_add(record.duration));
+    let is_by_victims = |request: &Answered| request.sets.iter().any(|set| sets.contains(set));
+    let mut during_fault = requests
+        .iter()
+        .filter(|request| request.intended <= end && request.done.is_none_or(|done| done >= took_effect_at));
+
+    // An answer names only the set that finished it. If the victims served this load before, and clients noticed the fault,
+    // another set of their layer may have finished what they had begun.
+    let may_have_moved = !record.is_corruption()
+        && record.symptom.is_some()
+        && requests
+            .iter()
+            .any(|request| request.intended < took_effect_at && is_by_victims(request));
+    let is_by_layer = |request: &Answered| {
+        let mut layers = request.sets.iter().map(|set| set.layer);
+        layers.any(|layer| sets.iter().any(|set| set.layer == layer))
+    };
+    if !during_fault.any(|request| {
+        is_by_victims(request) || (may_have_moved && (request.done.is_none() || is_by_layer(request)))
+    }) {
+        let problem = format!(
+            "no {noun} went through the set of {} during the fault; raise the rate, lengthen `for`, or write `max = 1` in [platform]",
+            record.target
+        );
+        record.problem.get_or_insert(problem);
+    }
 }
 
 /// An accepted request, whether or not its answer arrived.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Answered {
+pub(crate) struct Answered {
     /// When it was due.
-    intended: u64,
+    pub(crate) intended: u64,
     /// When its answer arrived; none if it never did.
-    done: Option<u64>,
+    pub(crate) done: Option<u64>,
     /// The sets that computed it.
-    sets: Vec<SetId>,
+    pub(crate) sets: Vec<SetId>,
 }
 
 /// Latency beyond which a request counts as a symptom of a fault, as a multiple of the median before the faults.
@@ -148,6 +218,13 @@ fn first_symptom(
 
 fn victim_nodes(record: &FaultRecord) -> Vec<NodeId> {
     record.targets().filter_map(|name| name.parse().ok()).collect()
+}
+
+fn victim_sets(record: &FaultRecord) -> Vec<SetId> {
+    victim_nodes(record)
+        .iter()
+        .filter_map(|node| node.set())
+        .collect()
 }
 
 /// Fills in detection and recovery for a fault of workers or replicas.
@@ -262,10 +339,7 @@ fn record_idle_victims(record: &mut FaultRecord, took_effect_at: u64, answered: 
     let Some(healed_at) = record.healed.as_ref().map(|effect| effect.at) else {
         return;
     };
-    let sets: Vec<SetId> = victim_nodes(record)
-        .iter()
-        .filter_map(|node| node.set())
-        .collect();
+    let sets = victim_sets(record);
     let is_unnoticed_stall = record.detected.is_none()
         && matches!(
             record.recorded_kind(),

@@ -70,6 +70,16 @@ impl Client {
         self.exchange(&request)
     }
 
+    /// `GET path` with `headers`, which are whole lines.
+    pub(crate) fn get_with_headers(&mut self, path: &str, headers: &[u8]) -> Result<Reply, ClientError> {
+        let mut request = Vec::new();
+        serialise_get(self.connection.target(), path, &mut request);
+        // They go before the empty line that ends the head.
+        let end = request.len() - "\r\n".len();
+        request.splice(end..end, headers.iter().copied());
+        self.exchange(&request)
+    }
+
     /// A request that changes a function, with the token if there is one.
     ///
     /// # Errors
