@@ -1,0 +1,112 @@
+// Loads a handler at deployment, and calls it. main.c runs the event loop, and calls the hooks at the end of this file.
+import { host } from "./native.js";
+
+import "core-js/modules/web.dom-exception.constructor.js";
+import "core-js/modules/web.dom-exception.stack.js";
+import "core-js/modules/web.atob.js";
+import "core-js/modules/web.btoa.js";
+import "core-js/modules/web.structured-clone.js";
+import "core-js/modules/web.url.js";
+import "core-js/modules/web.url.can-parse.js";
+import "core-js/modules/web.url.to-json.js";
+import "core-js/modules/web.url-search-params.js";
+import "core-js/modules/web.url-search-params.delete.js";
+import "core-js/modules/web.url-search-params.has.js";
+import "core-js/modules/web.url-search-params.size.js";
+
+import { readEnvironment, readRequest, writeResponse } from "./cgi.js";
+import { console, framesOf, inspect } from "./console.js";
+import { crypto, CryptoKey } from "./crypto.js";
+import { fetch, Headers, Request, Response } from "./fetch.js";
+import { resolve, source } from "./modules.js";
+import { encode, TextDecoder, TextEncoder } from "./text.js";
+import { clearTimeout, clearTimers, runNextTimer, setInterval, setTimeout } from "./timers.js";
+
+const [, path, mode] = host.arguments();
+const entry = path.slice("/app/".length);
+const variables = readEnvironment();
+const unhandledRejections = new Map();
+/** How many promises must settle before the deployment or the call is done. */
+let awaited = 0;
+let handler;
+
+const performance = { timeOrigin: host.now(), now: () => host.now() - performance.timeOrigin };
+const queueMicrotask = (callback) => void Promise.resolve().then(() => callback()).catch(fail);
+
+Math.random = host.random;
+Object.assign(globalThis, { console, crypto, CryptoKey, fetch, Headers, Request, Response, TextDecoder, TextEncoder });
+Object.assign(globalThis, { setTimeout, setInterval, clearTimeout, clearInterval: clearTimeout, queueMicrotask, performance });
+Object.assign(globalThis, { self: globalThis, process: { env: { ...variables } } });
+
+function fail(error) {
+  // QuickJS throws null if it cannot even allocate the error.
+  if (error === null) host.fail("", `${entry}: out of memory, or null was thrown\n`);
+  const [frame] = framesOf(error);
+  const report = error instanceof Error ? inspect(error) : `Uncaught ${inspect(error, 1)}`;
+  host.fail(`${error?.name ?? "Error"} ${frame?.trim() ?? `in ${entry}`}\n`, frame ? `${report}\n` : `${report}\n    in ${entry}\n`);
+}
+
+function waitFor(promise, onError) {
+  awaited++;
+  Promise.resolve(promise).then(() => awaited--, (error) => (awaited--, onError(error)));
+}
+
+function findHandler({ default: exported }) {
+  const servesHttp = typeof exported?.fetch === "function";
+  if (mode === "http" && servesHttp) return exported.fetch.bind(exported);
+  if (typeof exported === "function") return exported;
+  if (servesHttp) host.fail("", `${entry} exports \`fetch\`, which serves HTTP. Deploy it with --http.\n`);
+  const example = mode === "http" ? "{ fetch(request, env) { ... } }" : "function (a, b) { ... }";
+  host.fail("", `${entry} has no handler. Write \`export default ${example}\`.\n`);
+}
+
+async function load() {
+  try {
+    handler = findHandler(await host.import(`./${entry}`));
+  } catch (error) {
+    // This only adds advice. Defining these names to catch their use would mislead bundles that test for them.
+    if (error instanceof ReferenceError && /^'(module|exports|require)'/.test(error.message)) {
+      error.message += ". A handler is an ES module: use `import` and `export default`";
+    }
+    throw error;
+  }
+}
+
+async function callInExpression() {
+  const result = await handler(...host.arguments().slice(1));
+  const isPlain = ["string", "number", "bigint"].includes(typeof result);
+  // Tally drops one final newline.
+  host.output(encode(`${isPlain ? result : (JSON.stringify(result) ?? "null")}\n`));
+}
+
+async function callOverHttp() {
+  const context = { waitUntil: (promise) => waitFor(promise, console.error) };
+  writeResponse(await handler(readRequest(variables), process.env, context), entry);
+}
+
+function idle() {
+  if (awaited === 0) {
+    clearTimers();
+    for (const reason of unhandledRejections.values()) console.error("Unhandled rejection:", reason);
+    unhandledRejections.clear();
+    return true;
+  }
+  try {
+    if (!runNextTimer()) throw unhandledRejections.values().next().value ?? new Error("it waits for a promise that nothing will settle");
+  } catch (error) {
+    fail(error);
+  }
+  return false;
+}
+
+Object.assign(host, {
+  load: () => waitFor(load(), fail),
+  call() {
+    performance.timeOrigin = host.now();
+    waitFor(mode === "http" ? callOverHttp() : callInExpression(), fail);
+  },
+  rejected: (promise, reason, isHandled) => void (isHandled ? unhandledRejections.delete(promise) : unhandledRejections.set(promise, reason)),
+  resolve,
+  source,
+  idle,
+});

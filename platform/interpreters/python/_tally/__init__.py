@@ -1,0 +1,89 @@
+"""Loads a handler at deployment, and calls it. main.c calls `load` once, and `call` in each copy of the memory that this leaves."""
+
+import gc
+import json
+import os
+import sys
+from collections.abc import Callable
+from functools import partial
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from types import ModuleType
+
+import _tally_host as host
+
+from . import coroutines, log, web
+
+_, PATH, MODE = host.arguments()
+ENTRY = PATH.removeprefix("/app/")
+# CPython's usual limit. Its WASI port lowers it for a smaller stack than that of steps.sh.
+RECURSION_LIMIT = 1000
+
+serve: Callable[[], None]
+
+
+def import_entry() -> ModuleType:
+    """The module is always called `handler`, so that a file such as `random.py` hides nothing of the library."""
+    loader = SourceFileLoader("handler", PATH)
+    module = sys.modules["handler"] = ModuleType("handler")
+    module.__file__, module.__loader__, module.__spec__ = PATH, loader, ModuleSpec("handler", loader, origin=PATH)
+    loader.exec_module(module)
+    return module
+
+
+def call_in_expression(handler: Callable[..., object]) -> None:
+    result = coroutines.complete(handler(*host.arguments()[1:]))
+    if isinstance(result, bytes):
+        result = result.decode()
+    elif not isinstance(result, str):
+        # Fraction and Decimal are numbers that JSON does not know. Their modules are too large to import for this.
+        is_exact = type(result).__module__ in ("fractions", "decimal")
+        result = str(result) if is_exact else json.dumps(result, ensure_ascii=False, separators=(",", ":"))
+    # Tally drops one final newline.
+    host.output(f"{result}\n".encode())
+
+
+def find_handler(module: ModuleType) -> Callable[[], None]:
+    handler = getattr(module, "handler", None)
+    application = getattr(module, "app", None) or getattr(module, "application", None)
+    # A view of a WSGI application may well be called `handler`.
+    if MODE == "http" and callable(application):
+        return partial(web.serve_wsgi, application)
+    if callable(handler):
+        return partial(web.serve_handler if MODE == "http" else call_in_expression, handler)
+    if callable(application):
+        log.refuse(f"{ENTRY} has a WSGI application, which serves HTTP. Deploy it with --http.")
+    example = "`def handler(request):`, or a WSGI application called `app`" if MODE == "http" else "`def handler(a, b):`"
+    log.refuse(f"{ENTRY} has no handler. Write {example}.")
+
+
+def load() -> None:
+    global serve
+    log.redirect_output()
+    sys.setrecursionlimit(RECURSION_LIMIT)
+    sys.argv = [ENTRY]
+    sys.meta_path.insert(0, coroutines.AsyncioFinder())
+    os.chdir("/app")
+    if ENTRY == "handler.py":
+        sys.path.insert(0, "/app")
+
+    try:
+        module = import_entry()
+    except BaseException as error:
+        log.fail(error, ENTRY)
+    serve = find_handler(module)
+    coroutines.prepare(getattr(module, "handler", None))
+    log.flush()
+
+    # No call then spends time on collecting what was loaded.
+    gc.collect()
+    gc.freeze()
+
+
+def call() -> None:
+    try:
+        if "random" in sys.modules and hasattr(sys.modules["random"], "seed"):
+            sys.modules["random"].seed(int.from_bytes(os.urandom(32)))
+        serve()
+    except BaseException as error:
+        log.fail(error, ENTRY)
+    log.flush()

@@ -1,0 +1,69 @@
+"""The function's log, and how an exception looks in it."""
+
+import io
+import sys
+import traceback
+from typing import NoReturn
+
+import _tally_host as host
+
+OWN_FILES = ("/lib/python3.11/_tally/", "<frozen importlib")
+MAX_FRAMES = 8
+MISSING_MODULE = (
+    "Only the named file is deployed, unless you deploy a directory with a handler.py. Put a package there with "
+    "`pip install --target DIRECTORY PACKAGE`. It must be pure Python.\n"
+)
+MISSING_STANDARD_MODULE = "This part of the standard library is not available in a function.\n"
+
+
+class Log(io.RawIOBase):
+    write = staticmethod(host.log)
+
+    def writable(self) -> bool:
+        return True
+
+
+stream = io.TextIOWrapper(Log(), encoding="utf-8", errors="backslashreplace", line_buffering=True)  # type: ignore[type-var]
+
+
+def redirect_output() -> None:
+    """Standard output is for the result alone."""
+    sys.stdout = sys.stderr = stream
+
+
+def flush() -> None:
+    if not stream.closed:
+        stream.flush()
+
+
+def refuse(report: str, summary: str = "") -> NoReturn:
+    flush()
+    texts = (summary, report.rstrip("\n") + "\n")
+    host.fail(*(text.replace('File "/app/', 'File "').replace("\0", "\\0").encode(errors="backslashreplace") for text in texts))
+    raise AssertionError("`host.fail` exits")
+
+
+def hide_own_frames(report: traceback.TracebackException | None) -> None:
+    """Of a long traceback, it keeps the last frames, and always the last one in the handler's files."""
+    if report is None:
+        return
+    frames = [frame for frame in report.stack if not frame.filename.startswith(OWN_FILES)]
+    last_of_handler = [frame for frame in frames if frame.filename.startswith("/app/")][-1:]
+    frames = frames[-MAX_FRAMES:]
+    report.stack[:] = [frame for frame in last_of_handler if frame not in frames] + frames
+    for related in (report.__cause__, report.__context__, *(report.exceptions or ())):
+        hide_own_frames(related)
+
+
+def fail(error: BaseException, entry: str) -> NoReturn:
+    report = traceback.TracebackException.from_exception(error, lookup_lines=False)
+    hide_own_frames(report)
+    places = [f'File "{frame.filename}", line {frame.lineno}' for frame in report.stack if frame.filename.startswith("/app/")]
+    text = "".join(report.format())
+    if not places and 'File "/app/' not in text:
+        text = f"{entry}: {text}"
+    if isinstance(error, ModuleNotFoundError):
+        text += MISSING_STANDARD_MODULE if (error.name or "").partition(".")[0] in sys.stdlib_module_names else MISSING_MODULE
+
+    # The summary's message comes last, so that a long one cannot push the place out of the log.
+    refuse(text, f"{places[-1] if places else entry}: {''.join(report.format_exception_only())}")
