@@ -14,6 +14,9 @@ pub struct Contract {
     /// The names of the nodes that take load; empty without a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
+    /// The programs or containers that the load is sent to. Empty if the target does not name them, and in older trials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub servers: Vec<String>,
     /// The shard of each node, if each has only some of the keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<Option<usize>>,

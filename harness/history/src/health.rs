@@ -26,7 +26,6 @@ use self::standard::{Standard, baseline};
 use self::timeline::{Lane, Slot};
 use crate::outage::Outage;
 use crate::record::FaultRecord;
-use crate::recorded_kind::RecordedKind::{CpuStress, DiskSlow, Slow};
 use crate::time::TrialTime;
 use crate::window::Window;
 
@@ -181,7 +180,7 @@ impl Timeline {
                 deadline: end + self.time_allowed(),
                 is_restart,
                 needs_settling: is_restart || (is_cluster && !kind.is_disk_fault()),
-                is_slowdown: !is_restart && matches!(kind, Slow | DiskSlow | CpuStress),
+                is_slowdown: !is_restart && kind.is_slowdown(),
             });
         }
         faults.sort_by_key(|fault| (fault.begin, fault.end));

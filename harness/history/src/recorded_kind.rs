@@ -65,6 +65,11 @@ impl RecordedKind {
         )
     }
 
+    /// Whether it only slows something down.
+    pub const fn is_slowdown(self) -> bool {
+        matches!(self, Self::Slow | Self::DiskSlow | Self::CpuStress)
+    }
+
     /// Whether a disk failed or was degraded.
     pub const fn is_disk_fault(self) -> bool {
         matches!(self, Self::DiskFail | Self::DiskSlow | Self::DiskDegraded)

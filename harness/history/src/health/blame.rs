@@ -30,7 +30,7 @@ pub(super) struct Course {
     /// Whether nothing shows that the outage would have ended without the next fault, a restart.
     pub(super) needed_restart: bool,
     /// Whether requests succeeded after the bad ones, and for longer than in their lulls.
-    is_serving: bool,
+    pub(super) is_serving: bool,
 }
 
 impl Course {

@@ -8,9 +8,10 @@ use std::time::Duration;
 use super::blame::Course;
 use super::detect::{Stretch, Symptom};
 use super::timeline::{Lane, Timeline};
-use super::{Fault, JudgedLane, JudgedOutage, OutageSign, SETTLING_TIME};
+use super::{Fault, JudgedLane, JudgedOutage, MAX_NOISE_DURATION, OutageSign, SETTLING_TIME};
 use crate::outage::{Lapse, Outage};
 use crate::record::FaultRecord;
+use crate::recorded_kind::RecordedKind;
 use crate::time::TrialTime;
 
 impl Timeline {
@@ -85,7 +86,7 @@ impl Timeline {
             }
         }
 
-        let lasted = self.judge(&mut row, lane, courses, cause);
+        let lasted = self.judge(&mut row, lane, courses, cause, log);
         let may_be_routine = lane.standard.baseline_error_share > 0.0
             && courses
                 .iter()
@@ -109,17 +110,57 @@ impl Timeline {
         })
     }
 
+    /// Whether `fault` suspended or ended a process that the recovery of `lane` needs: one that its requests go to, or the
+    /// victim of the outage's `cause`.
+    fn has_stopped_needed_process(&self, lane: Lane, fault: &FaultRecord, cause: &FaultRecord) -> bool {
+        let servers = match lane {
+            Lane::Node(node) => self.contract.nodes.get(usize::from(node)..=usize::from(node)),
+            Lane::Whole | Lane::Step(_) => None,
+        };
+        let servers = servers.unwrap_or(&self.contract.servers);
+        let is_needed = |victim: &str| {
+            servers.iter().any(|server| server == victim) || cause.targets().any(|other| other == victim)
+        };
+        let kind = fault.recorded_kind();
+        let nodes = fault.scope.victims.iter().map(|victim| victim.node.as_str());
+        // A target that names no servers, such as a workload, has no other processes to hit.
+        (kind.ends_process() || kind == RecordedKind::Pause)
+            && (self.contract.servers.is_empty() || fault.targets().chain(nodes).any(is_needed))
+    }
+
     /// Sets the deadline and the lapse of `row`, and returns for how long its clock ran. The clock starts at the end of
-    /// `cause`, and stands still during each other suspect that the recovery may have waited for.
-    fn judge(&self, row: &mut Outage, lane: &JudgedLane<'_>, courses: &[Course], cause: &Fault) -> Duration {
+    /// `cause`. It stands still during another suspect only if something shows that this one held the recovery up: requests
+    /// that fail anyway do not.
+    fn judge(
+        &self,
+        row: &mut Outage,
+        lane: &JudgedLane<'_>,
+        courses: &[Course],
+        cause: &Fault,
+        log: &[FaultRecord],
+    ) -> Duration {
+        let (began, last_failure) = (row.began, row.last_failure);
+        let stops_clock = |fault: &Fault, ended| {
+            let has_ended_lull = courses.windows(2).any(|pair| {
+                pair[0].is_serving
+                    && pair[1]
+                        .period
+                        .opener
+                        .is_some_and(|next| next.index == fault.index)
+            });
+            let is_harmful = has_ended_lull
+                || self.has_stopped_needed_process(lane.lane, &log[fault.index], &log[cause.index]);
+            // It may be the cause itself, alone or with the other.
+            let spans_outage =
+                fault.begin <= began + MAX_NOISE_DURATION && fault.ends_with(last_failure, ended);
+            (is_harmful && fault.was_over_by(ended)) || (spans_outage && !fault.is_slowdown)
+        };
+
         let (mut lasted, mut resumed) = (Duration::ZERO, cause.end);
         let mut counts = false;
         for course in courses {
             let period = course.period;
-            let awaited = course.suspects.iter().filter(|fault| {
-                fault.ends_with(row.last_failure, course.ended)
-                    || (!fault.is_slowdown && fault.was_over_by(course.ended))
-            });
+            let awaited = (course.suspects.iter()).filter(|fault| stops_clock(fault, course.ended));
             let start = awaited.map(|fault| fault.end).fold(resumed, Ord::max);
             resumed = resumed.max(period.until);
             if let Some(time_left) = self.time_allowed().checked_sub(lasted) {

@@ -489,11 +489,17 @@ fn another_fault_excuses_an_outage_only_if_the_recovery_may_have_waited_for_it()
         // These begin with the outage, or within it.
         ("slow", (5_000, 30_000), suspected),
         ("slow", (5_500, 30_000), suspected),
-        ("slow", (5_500, 14_000), None),
+        ("slow", (5_000, 14_000), suspected),
+        ("slow", (5_500, 14_000), suspected),
         ("slow", (5_500, 11_000), suspected),
+        ("partition", (5_000, 14_000), None),
+        ("partition", (5_000, 11_000), suspected),
         ("partition", (5_500, 30_000), suspected),
-        ("partition", (5_500, 11_000), None),
-        ("partition", (8_000, 13_000), None),
+        ("partition", (5_500, 14_000), suspected),
+        ("partition", (8_000, 13_000), suspected),
+        // A process that is suspended cannot recover.
+        ("pause", (5_500, 11_000), None),
+        ("pause", (8_000, 13_000), None),
         ("partition", (10_000, 12_000), suspected),
         ("partition", (13_000, 15_000), proven),
     ] {
@@ -504,6 +510,20 @@ fn another_fault_excuses_an_outage_only_if_the_recovery_may_have_waited_for_it()
 }
 
 #[test]
+fn faults_that_each_interrupt_a_recovery_stop_the_clock() {
+    // Ten faults, after each of which the service works for a moment.
+    let spans: Vec<_> = (0..10).map(|n| (1_000 + 800 * n, 1_700 + 800 * n)).collect();
+    let is_served = |due: u64| !spans.iter().any(|(from, to)| (*from..*to).contains(&due));
+    let requests = [load(0, 10, |due| (due + 2, is_served(due)))];
+    let mut faults = explained(&spans, &requests);
+    for fault in &mut faults {
+        "partition".clone_into(&mut fault.kind);
+    }
+    let outages = recorded(&requests[0]).outages(&faults);
+    assert!(!outages.is_empty() && outages.iter().all(|outage| outage.row.lapse.is_none()));
+}
+
+#[test]
 fn a_cleared_fault_answers_for_an_outage_that_begins_later() {
     for (until, lapse) in [(29_000, None), (33_000, Some(Lapse::Proven))] {
         let (rows, faults) = beside_a_kill("partition", (2_000, 25_000), &[(5_000, 7_000), (25_000, until)]);
@@ -511,8 +531,11 @@ fn a_cleared_fault_answers_for_an_outage_that_begins_later() {
         assert_eq!(rows[0].suspects, ["partition"]);
         assert_eq!(faults[0].recovered_by_load["a"], 7_002 * MILLISECOND);
     }
-    let (rows, _) = beside_a_kill("disk-full", (2_000, 25_000), &[(9_000, 29_000)]);
-    assert_eq!((rows[0].lapse, rows[0].suspects.len()), (None, 2));
+    // The kill may have caused this one too, unless it ends with the other fault.
+    for (until, lapse) in [(26_000, None), (29_000, Some(Lapse::Suspected))] {
+        let (rows, _) = beside_a_kill("disk-full", (2_000, 25_000), &[(9_000, until)]);
+        assert_eq!((rows[0].lapse, rows[0].suspects.len()), (lapse, 2));
+    }
 }
 
 #[test]

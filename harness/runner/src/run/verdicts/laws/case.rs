@@ -88,7 +88,7 @@ pub(super) struct Case {
     pub(super) expects: Expects,
     pub(super) end: u64,
     pub(super) faults: Vec<Range<u64>>,
-    /// Further faults, each with its kind, that change no response.
+    /// Further faults, each with its kind, that change no response. They hit a program that takes no load.
     pub(super) harmless_faults: Vec<(Range<u64>, &'static str)>,
     /// Whether the last fault is a restart. The others are pauses.
     pub(super) ends_with_restart: bool,

@@ -126,6 +126,31 @@ fn generated_overlapping_faults_get_their_true_verdict_with_or_without_harmless_
     assert!(undecided * 250 <= runs);
 }
 
+/// The same history could come from a correct service that had to wait for that fault, so the run need not fail.
+#[test]
+fn generated_late_recoveries_do_not_pass_if_a_harmless_fault_begins_during_the_outage() {
+    let mut acquitted = Vec::new();
+    for seed in seeds() {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed.rotate_left(16) ^ 2);
+        let mut case = Case::draw(seed);
+        let start = case.baseline_end();
+        let fault = start..start + random.random_range(200..2_000);
+        let recovered = fault.end + DEADLINE + case.time_of(10) + random.random_range(3_000..8_000);
+        let from = random.random_range(start + 500 + case.time_of(10)..fault.end + DEADLINE);
+        let harmless = from..random.random_range(from + 500..recovered + 1_000);
+
+        case.harmless_faults = vec![(harmless, pick(random, &["slow", "busy", "partition", "pause"]))];
+        case.troubles = vec![Trouble::total(start..recovered, pick(random, &FAILURES))];
+        case.faults = vec![fault];
+        case.end = recovered + 5_000 + case.time_of(20);
+        if case.judge().exit() == Exit::Pass {
+            println!("a pass for {case:?}");
+            acquitted.push(seed);
+        }
+    }
+    assert!(acquitted.is_empty(), "seeds that pass: {acquitted:?}");
+}
+
 #[test]
 fn a_loose_budget_on_another_load_does_not_excuse_failing_read_backs() {
     for (has_failing_reads, exit) in [(false, Exit::Pass), (true, Exit::Inconclusive)] {

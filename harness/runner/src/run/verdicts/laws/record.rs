@@ -152,7 +152,13 @@ impl Case {
         };
         let faults = self.all_faults().enumerate().map(|(number, (fault, kind))| {
             let [start, end] = [fault.start, fault.end].map(|at| at * MILLISECOND);
+            let nodes = (0..self.nodes).map(|node| format!("shop-{node}"));
             FaultRecord {
+                target: match (number < self.faults.len(), self.nodes) {
+                    (false, _) => "sidecar".to_owned(),
+                    (true, 1) => "shop".to_owned(),
+                    (true, _) => Vec::from_iter(nodes).join(", "),
+                },
                 requested: Some(start),
                 effective: seen(start).filter(|_| self.have_faults_struck),
                 healed: seen(end).filter(|_| self.have_faults_struck),
