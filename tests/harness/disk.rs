@@ -119,6 +119,73 @@ that = "success_rate < 50%"
     }
 }
 
+/// Logs each request in its folder. It keeps its keys in the directory `sys.argv[3]`: as synced lines of one file, or as
+/// names of files, which it lists at its start or looks up on demand.
+const KEY_STORE: &str = r#"
+import http.server, os, sys
+port, folder, data, form = sys.argv[1:]
+os.chdir(data)
+if os.path.exists(folder + "/pid"): open(folder + "/pid").read()
+with open(folder + "/pid", "w") as file: print(os.getpid(), file=file, flush=True); os.fsync(file)
+lines = open("keys", "a+")
+lines.seek(0)
+keys = set(os.listdir() if form == "listed" else lines.read().split())
+class Handler(http.server.BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        if self.command == "PUT":
+            with open(folder + "/log", "a") as log: print(self.path, file=log, flush=True); os.fsync(log)
+    def do_GET(self):
+        key = self.path[1:]
+        if self.command == "PUT":
+            keys.add(key)
+            if form == "lines": print(key, file=lines, flush=True); os.fsync(lines)
+            else: open(key, "w").close()
+        is_there = not key or key in keys or (form == "looked-up" and os.path.exists(key))
+        self.send_response(200 if is_there else 404); self.end_headers()
+        if is_there: self.wfile.write(key.encode())
+    do_PUT = do_GET
+http.server.HTTPServer.request_queue_size = 256
+http.server.HTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
+"#;
+
+fn assert_power_loss_tests_only_data_in_the_folder(form: &str) {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for (data, exit) in [("{{ folder }}", 0), ("elsewhere", 3)] {
+        let sandbox = Sandbox::new();
+        sandbox.write("store.py", KEY_STORE);
+        std::fs::create_dir(sandbox.path("elsewhere")).unwrap();
+        let text = r#"version = 1
+name = "x"
+phases = { warmup = "0s", measure = "2s", drain = "5s" }
+target.command = ["python3", "store.py", "{{ port }}", "{{ folder }}", "DATA", "FORM"]
+load = [{ name = "put", users = 1, think = "50ms", request = "PUT /{{ id }}" }]
+check = [{ name = "kept", when = "after", request = "GET /{{ id }}", that = "body == id" }]
+fault = [{ name = "blackout", kind = "power-loss", at = "1s", for = "10ms" }]
+expect = [{ that = "lost == 0" }]
+"#;
+        let file = sandbox.write("x.toml", &text.replace("DATA", data).replace("FORM", form));
+        let out = sandbox.tally(&["run", &file]).expect_of_run(exit).out;
+        assert_eq!(out.contains("and not only its log"), exit == 3, "{form}: {out}");
+        sandbox.tally(&["check", "latest"]).expect(exit);
+    }
+}
+
+#[test]
+fn a_log_in_the_folder_does_not_show_that_a_power_loss_reached_the_data() {
+    assert_power_loss_tests_only_data_in_the_folder("lines");
+}
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn names_of_files_are_data_that_a_power_loss_reaches() {
+    for form in ["listed", "looked-up"] {
+        assert_power_loss_tests_only_data_in_the_folder(form);
+    }
+}
+
 #[test]
 fn no_mount_is_left_when_the_harness_is_killed() {
     if !can_run(&["python3"]) {

@@ -399,7 +399,7 @@ impl Durability {
             witnessed_writes,
             "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
         ));
-        coverage.extend(crate::restarts::coverage(&trial.faults));
+        coverage.extend(crate::restarts::coverage(trial));
         let non_atomic_loads = trial.contract.loads.iter().enumerate().filter(|(_, load)| {
             !load.read_backs.is_empty() && load.read_backs.iter().all(|check| !check.atomic)
         });

@@ -3,31 +3,35 @@
 //! A program that survived a disk fault may serve from memory data that never reached its disk, so its reads prove
 //! durability only after a restart. And a power loss tests only data in the directory that loses power.
 
-use tally_history::{Coverage, CrashTrace, FaultRecord, RecordedKind};
+use tally_history::{Coverage, CrashTrace, FaultRecord, MISSED_DATA_EXTENSION, RecordedKind};
+
+use crate::checker::Trial;
 
 /// The situations without which reads say nothing about the disk.
-pub(crate) fn coverage(faults: &[FaultRecord]) -> impl Iterator<Item = Coverage> {
-    [restarts(faults), missed_data(faults)].into_iter().flatten()
+pub(crate) fn coverage(trial: &Trial<'_>) -> impl Iterator<Item = Coverage> {
+    [restarts(&trial.faults), missed_data(trial)]
+        .into_iter()
+        .flatten()
 }
 
-/// Names a power loss whose victims had all left their data directories alone under load, also at any later power loss.
-fn missed_data(faults: &[FaultRecord]) -> Option<Coverage> {
-    let is_unused = |trace: &CrashTrace| {
-        let mut all = faults.iter().flat_map(|fault| &fault.aftermath.traces);
-        trace.calls_under_load == Some(0)
-            && !all.any(|other| other.node == trace.node && other.calls_under_load > Some(0))
+/// Names a power loss none of whose victims ever took data from its data directory afterwards.
+fn missed_data(trial: &Trial<'_>) -> Option<Coverage> {
+    let logs = trial.reader.directory().join("logs");
+    let has_missed = |trace: &CrashTrace| {
+        logs.join(format!("{}.{MISSED_DATA_EXTENSION}", trace.node))
+            .exists()
     };
-    let fault = faults.iter().find(|fault| {
+    let fault = trial.faults.iter().rfind(|fault| {
         let traces = &fault.aftermath.traces;
-        !traces.is_empty() && traces.iter().all(is_unused)
+        !traces.is_empty() && traces.iter().all(has_missed)
     })?;
     Some(Coverage::required(
         format!(
-            "writes to the data directory of `{}` between the start of the load and `{}`",
-            fault.target, fault.name
+            "reads after `{}` of what `{}` had stored in its data directory under load",
+            fault.name, fault.target
         ),
         0,
-        "only `{{ folder }}` loses power: make the program keep its data there",
+        "only `{{ folder }}` loses power: make the program keep its data there, and not only its log",
     ))
 }
 
@@ -122,35 +126,6 @@ mod tests {
                 fault.aftermath.restarted.push("a".to_owned());
             }
             assert_eq!(restarts(&faults).unwrap().count, expected);
-        }
-    }
-
-    #[test]
-    fn a_power_loss_tests_only_a_directory_that_the_load_has_changed() {
-        for (losses, has_missed) in [
-            ([("a", Some(0)), ("a", Some(0))], true),
-            ([("a", None), ("a", Some(0))], true),
-            ([("a", Some(0)), ("b", Some(5))], true),
-            ([("a", Some(0)), ("a", Some(5))], false),
-            ([("a", None), ("b", None)], false),
-        ] {
-            let faults = losses.map(|(node, calls_under_load)| {
-                let mut loss = fault("power-loss", 1);
-                loss.aftermath.traces.push(CrashTrace {
-                    node: node.to_owned(),
-                    calls: Vec::new(),
-                    beyond_ext4: Vec::new(),
-                    seen_on_ext4: None,
-                    may_have_missed_syncs: false,
-                    calls_under_load,
-                });
-                loss
-            });
-            assert_eq!(
-                coverage(&faults).any(|coverage| coverage.count == 0),
-                has_missed,
-                "{losses:?}"
-            );
         }
     }
 }

@@ -26,9 +26,6 @@ const MAX_DAMAGE_ENTRIES: usize = 1000;
 pub struct Loss {
     /// Bytes that were ever written to the disk.
     pub written: u64,
-    /// The calls that have changed or synced the disk since the load began, except those of a recovery. None before the
-    /// load, and if the crash state keeps all data.
-    pub calls_under_load: Option<u64>,
     /// Bytes that were not synced, and are lost.
     pub bytes: u64,
     /// The number of files whose content was affected.
@@ -86,7 +83,7 @@ pub(crate) fn crash(
     }
 
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    loss.calls_under_load = tree.sites.calls_under_load;
+    tree.await_recall();
     loss.doubtful_sync = tree.doubtful_sync.take().map(|path| path.display().to_string());
     let names_before = tree.names.clone();
     let (undone_numbers, undone): (Vec<_>, Vec<_>) = tree.names.crash(state, &mut random).into_iter().unzip();

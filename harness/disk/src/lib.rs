@@ -25,6 +25,7 @@ mod names;
 mod outside;
 mod pattern;
 mod ranges;
+mod recall;
 mod redo;
 mod reorder;
 mod scope;

@@ -91,8 +91,7 @@ pub(crate) struct Sites {
     pub(crate) moment: Option<Moment>,
     /// A call has failed since the program started. What it does now would not recur without that error.
     pub(crate) has_failed: bool,
-    /// The calls since the load began, except those of a recovery; `None` before the load.
-    pub(crate) calls_under_load: Option<u64>,
+    pub(crate) has_load_begun: bool,
     /// When the load began, until the first restart.
     load_start: Option<Instant>,
     table: BTreeMap<Site, SiteStats>,
@@ -108,10 +107,13 @@ impl Sites {
         if moment == Some(Moment::Recovery) {
             self.has_failed = false;
         }
-        if moment == Some(Moment::Load) {
-            self.calls_under_load.get_or_insert(0);
-        }
+        self.has_load_begun |= moment == Some(Moment::Load);
         self.moment = moment;
+    }
+
+    /// Whether the load may be what makes the program write. While it restarts, it writes such things as its process id.
+    pub(crate) fn is_under_load(&self) -> bool {
+        self.has_load_begun && self.moment != Some(Moment::Recovery)
     }
 
     /// Counts a call at its site. The last three arguments update the [`SiteStats`] fields of the same names.
@@ -123,12 +125,6 @@ impl Sites {
         tears: usize,
         is_struck: bool,
     ) {
-        // What a program writes while it starts, such as its process id, is not what the load has stored.
-        if self.moment != Some(Moment::Recovery)
-            && let Some(calls) = &mut self.calls_under_load
-        {
-            *calls += 1;
-        }
         if self.has_failed {
             return;
         }

@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The file among a trial's logs that says how Tally's disk or network interfered with a program, if it did. It holds a `Doubt`.
 pub const INTERFERENCE: &str = "interference.json";
+/// `NODE.EXTENSION` exists among a trial's logs if that node read none of its data from its disk after losing power.
+pub const MISSED_DATA_EXTENSION: &str = "missed-data";
 
 /// The details of a fault that are known once it is over.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,10 +77,6 @@ pub struct CrashTrace {
     /// Whether the node lost something on a host where Tally cannot see `sync` and `syncfs`.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub may_have_missed_syncs: bool,
-    /// How many calls had changed or synced its data directory since the load began, except while it restarted. None for a
-    /// crash before the load or one that keeps all data, and in older trials.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub calls_under_load: Option<u64>,
 }
 
 impl CrashTrace {

@@ -75,7 +75,7 @@ mod window;
 pub mod window_name;
 mod workload;
 
-pub use aftermath::{Aftermath, CrashTrace, FileLoss, INTERFERENCE, Shutdown};
+pub use aftermath::{Aftermath, CrashTrace, FileLoss, INTERFERENCE, MISSED_DATA_EXTENSION, Shutdown};
 pub use analysis::{Analysis, Distribution};
 pub use carriers::{CARRIERS, Carriers};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};

@@ -24,7 +24,7 @@ pub(super) fn situations(recorded: &Recorded, model_report: &Report, trial: &Tri
         exposure.remedy,
     )];
     coverage.extend(across_faults(recorded, &exposure, trial));
-    coverage.extend(crate::restarts::coverage(&trial.faults));
+    coverage.extend(crate::restarts::coverage(trial));
     let contract = trial
         .contract
         .loads

@@ -195,7 +195,7 @@ fn coverage(history: &History, trial: &Trial<'_>) -> Vec<Coverage> {
         retained.len() as u64,
         "raise the rate of the load with `reads`",
     )];
-    coverage.extend(crate::restarts::coverage(&trial.faults));
+    coverage.extend(crate::restarts::coverage(trial));
     coverage.extend(trial.fault_coverage(
             witnessed_writes,
             "use more keys, or read more often than you write, so that a key is read after the fault before it is overwritten",

@@ -163,7 +163,6 @@ fn record_loss(aftermath: &mut Aftermath, label: &str, loss: &Loss) {
         beyond_ext4: Vec::from_iter(loss.on_ext4.reason_to_avoid().map(str::to_owned)),
         seen_on_ext4: Some(loss.on_ext4 == OnExt4::Observed),
         may_have_missed_syncs: loss.may_have_missed_syncs,
-        calls_under_load: loss.calls_under_load,
     });
     aftermath.files.extend(loss.damage.iter().map(|damage| FileLoss {
         node: label.to_owned(),
