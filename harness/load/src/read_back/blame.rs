@@ -7,7 +7,8 @@ use crate::recorder::AckedWrite;
 /// The most faults that a sentence names.
 const MAX_NAMED_FAULTS: usize = 4;
 
-/// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
+/// The faults that lasted at some time between when the write was last known to exist and when it was first missed.
+/// They are in the order of time, except that those come first which can destroy data by themselves.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
     let last_known_at = write.acked_at.max(write.last_seen_at);
     let missed_at = write.first_missed_at.unwrap_or(u64::MAX);
@@ -15,7 +16,11 @@ pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultR
         fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed_at
     };
     let mut suspects: Vec<_> = faults.iter().filter(is_suspect).collect();
-    suspects.sort_by_key(|fault| begin(fault));
+    suspects.sort_by_key(|fault| {
+        let kind = fault.recorded_kind();
+        let can_destroy_data = kind.ends_process() || kind.is_disk_fault();
+        (kind.is_slowdown(), !can_destroy_data, begin(fault))
+    });
     suspects
 }
 
@@ -43,7 +48,7 @@ pub(super) fn describe_timing(write: AckedWrite, suspects: &[&FaultRecord]) -> S
         let unnamed_faults = if later.len() < MAX_NAMED_FAULTS {
             ""
         } else {
-            " or a later fault"
+            " or another fault"
         };
         text += &format!(
             "; `{}`{unnamed_faults} may also be the cause",
@@ -88,22 +93,23 @@ mod tests {
     /// A loss is blamed on every fault between the last sight of the write and its first miss, in whatever order faults are listed.
     #[test]
     fn a_lost_write_names_its_fault() {
-        let faults = [
+        let mut faults = [
             fault("second", 6_000_000_000, 7_000_000_000),
             fault("first", 2_000_000_000, 3_000_000_000),
         ];
+        let write = |at, seen, missed| AckedWrite {
+            position: RequestPosition {
+                load: 0,
+                ordinal: 0,
+                n: 0,
+            },
+            acked_at: at,
+            last_seen_at: seen,
+            first_missed_at: Some(missed),
+            lacking_node: None,
+        };
         let text = |at, seen, missed| {
-            let write = AckedWrite {
-                position: RequestPosition {
-                    load: 0,
-                    ordinal: 0,
-                    n: 0,
-                },
-                acked_at: at,
-                last_seen_at: seen,
-                first_missed_at: Some(missed),
-                lacking_node: None,
-            };
+            let write = write(at, seen, missed);
             describe_timing(write, &suspects(&faults, write))
         };
         assert_eq!(
@@ -123,5 +129,14 @@ mod tests {
             "1.500 s into the trial, still there at 4.000 s, 2.000 s before `second`"
         );
         assert_eq!(text(8_000_000_000, 0, 9_000_000_000), "8.000 s into the trial");
+
+        for kind in ["slow", "disk-slow", "partition"] {
+            kind.clone_into(&mut faults[1].kind);
+            let write = write(2_500_000_000, 0, 9_000_000_000);
+            assert_eq!(
+                describe_timing(write, &suspects(&faults, write)),
+                "2.500 s into the trial, 3.500 s before `second`; `first` may also be the cause"
+            );
+        }
     }
 }
