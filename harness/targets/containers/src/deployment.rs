@@ -1,9 +1,10 @@
-//! The `Deployment` of a service in containers: waits until the nodes are ready, builds their faults, and reports
-//! crashes.
+//! The `Deployment` of a service in containers: waits until the nodes are ready, watches them, and reports crashes.
 //!
 //! A node is one container of the service, identified by its index. The engine is Docker or Kubernetes. A node agent is
 //! Tally's helper process on a container's machine. If this host cannot dial a node directly, the agent relays the
 //! connection, which is called a tunnel.
+
+mod injector;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
@@ -12,23 +13,19 @@ use std::time::{Duration, Instant};
 
 use tally_cluster::{Member, Observer, Roles, Startup, error_with_log, in_parallel};
 use tally_config::{Program, Service};
-use tally_core::{
-    Built, Capabilities, Context as _, Fault, Injection, Injector, NetworkFailure, NetworkFault, PodFault,
-    Primitive, ProcessFault,
-};
+use tally_core::{Capabilities, Context as _, Primitive};
 use tally_history::{FaultRecord, Sample};
-use tally_host::{LocalService, RequestFault};
+use tally_host::LocalService;
 use tally_load::{address, scope};
 use tally_supervisor::Poller;
 use tally_trial::{AgentHosts, Crash, Deployment, Load, Memory, Trial, TrialError, TunnelDelay};
 
+use self::injector::Faults;
 use crate::agent::{Call, RoundTrips};
 use crate::engine::{Engine, Instance, State, enters_containers};
-use crate::fault::cluster::ClusterFault;
 use crate::fault::links::Links;
-use crate::fault::process::{ContainerFault, Disruption, FaultSubject};
+use crate::fault::process::FaultSubject;
 use crate::fault::requests::Interceptors;
-use crate::fault::safety::MinReadyGuard;
 use crate::fleet::Fleet;
 use crate::lock;
 use crate::logs::Lifecycles;
@@ -636,77 +633,5 @@ impl Deployment for Containers<'_> {
             .save(&*fleet.engine, nodes, &self.service.client.logs);
         drop(self);
         fleet.engine.finish()
-    }
-}
-
-struct Faults<'a> {
-    containers: &'a Containers<'a>,
-    /// The faults that containers have in common with local services.
-    shared: Capabilities<'a>,
-}
-
-impl Faults<'_> {
-    /// Wraps `fault` so that it is refused if it would leave fewer than `min_ready` nodes in service.
-    fn with_min_ready<'a>(
-        &'a self,
-        name: &'a str,
-        fault: Box<dyn Fault + 'a>,
-        is_rolling: bool,
-    ) -> Built<'a> {
-        Ok(Box::new(MinReadyGuard {
-            fault,
-            fleet: self.containers.fleet(),
-            min_ready: self.containers.min_ready(),
-            is_rolling,
-            name,
-        }))
-    }
-}
-
-impl Injector<ProcessFault> for Faults<'_> {
-    fn fault<'a>(&'a self, fault: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
-        let (disruption, is_rolling) = match fault {
-            ProcessFault::Kill => (Disruption::Kill, false),
-            ProcessFault::Pause => (Disruption::Pause, false),
-            ProcessFault::Stop(stop) => (Disruption::Stop(*stop), stop.rolling.is_some()),
-            ProcessFault::LimitMemory(_) => return Err(injection.unsupported()),
-        };
-        self.with_min_ready(
-            injection.name,
-            Box::new(ContainerFault::new(self.containers, disruption, injection)),
-            is_rolling,
-        )
-    }
-}
-
-impl Injector<PodFault> for Faults<'_> {
-    fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
-        let subject = self.containers;
-        let built: Box<dyn Fault> = match fault {
-            PodFault::PodDelete => Box::new(ContainerFault::new(subject, Disruption::Delete, injection)),
-            PodFault::Evict => Box::new(ContainerFault::new(subject, Disruption::Evict, injection)),
-            PodFault::NodeKill => Box::new(ClusterFault::new(subject, *fault, injection)?),
-            // The workload's own strategy says how many pods stay ready.
-            PodFault::Rollout => return Ok(Box::new(ClusterFault::new(subject, *fault, injection)?)),
-        };
-        self.with_min_ready(injection.name, built, false)
-    }
-}
-
-impl Injector<NetworkFault> for Faults<'_> {
-    fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
-        if fault.is_http() {
-            return RequestFault::build(&self.containers.interceptors, fault, injection);
-        }
-
-        let primitive = Primitive::Network(fault.clone());
-        let built = self.shared.build_primitive(&primitive, injection)?;
-        // `min_ready` applies to faults between nodes, except `slow`, whose victims keep serving.
-        let is_between_nodes = enters_containers(&primitive, false);
-        if is_between_nodes && !matches!(fault.failure, NetworkFailure::Slow { .. }) {
-            self.with_min_ready(injection.name, built, false)
-        } else {
-            Ok(built)
-        }
     }
 }
