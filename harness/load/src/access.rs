@@ -53,6 +53,8 @@ pub(crate) struct Access {
     pub(crate) follows_sign_out: bool,
     /// The step captures values from its response.
     pub(crate) has_captures: bool,
+    /// Its URL has no placeholder, so what one of its requests shows holds for the others.
+    pub(crate) has_fixed_url: bool,
     pub(crate) destinations: Destinations,
     /// The step has succeeded without reaching the sign-in page, so that page is not its normal destination.
     was_served: AtomicBool,
@@ -79,6 +81,7 @@ impl Access {
             follows_sign_out: earlier
                 .any(|request| last_segment_is_one_of(path_of(request.path.text()), &SIGN_OUT_NAMES)),
             has_captures: !spec.steps[index].captures.is_empty(),
+            has_fixed_url: requests[index].path.names().next().is_none(),
             ..Self::default()
         }
     }

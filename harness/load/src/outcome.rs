@@ -21,7 +21,7 @@ use self::evidence::failure_cause;
 pub(crate) use self::read_back::{decoded, found, mismatch, operands};
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
-use crate::sign_in::{Intent, SignIn};
+use crate::sign_in::{Intent, SignIn, ambiguity};
 use crate::{origins, stream, transcript};
 
 /// Maximum length of a value that is captured from a response.
@@ -222,6 +222,8 @@ fn with_response(
         Err(Objection::Status)
     } else if let Some((sign_in, Intent::Unclear)) = &sign_in {
         Err(Objection::Undecided(sign_in.reason_with_remedy()))
+    } else if !is_expected && let Some(why) = ambiguity(load, response) {
+        Err(Objection::Undecided(why))
     } else if let Err(why) = status_or_doubt {
         Err(Objection::Undecided(why))
     } else if let Some(why) = stream::undecided_reason(loads, load, sent, response) {

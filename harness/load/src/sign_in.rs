@@ -5,7 +5,7 @@ use tally_clients::Response;
 use tally_history::{Cause, Completion, Outcome, SIGN_IN};
 use tally_request::BoundCheck;
 
-use crate::access::destinations::{is_page, page_of};
+use crate::access::destinations::{destination, is_page, page_of};
 use crate::access::{Access, Purpose, is_sign_in_url, path_of, without_query};
 use crate::protocol::PreparedRequest;
 use crate::requests::{BoundLoad, BoundLoads};
@@ -178,6 +178,15 @@ impl SignIn {
         done.unconfirmed = false;
         done.observed = None;
     }
+}
+
+/// Why nothing shows that `response` served its user, if it ends at a page that may be the sign-in page.
+pub(crate) fn ambiguity(load: &BoundLoad, response: &Response) -> Option<String> {
+    let page = destination(response).filter(|page| load.access.destinations.is_ambiguous(page))?;
+    Some(format!(
+        "it was redirected to `{}`, as are visitors and new logins, so that may be a sign-in page; check its `body`, `response.url` or `header('location')`",
+        crate::transcript::url_excerpt(if page.is_empty() { "/" } else { page })
+    ))
 }
 
 /// Whether a scenario posts its login to the path of `url`.

@@ -37,6 +37,11 @@ pub(crate) fn is_page(seen: Option<&str>, page: &str) -> bool {
     seen.is_some_and(|seen| without_ids(seen).eq(without_ids(page)))
 }
 
+/// Whether `page` is the `requested` path itself, or that path under a prefix such as `/v2`.
+pub(crate) fn is_same_resource(requested: &str, page: &str) -> bool {
+    page == requested || (!requested.is_empty() && page.ends_with(requested))
+}
+
 /// What all users have seen of one step.
 #[derive(Debug, Default)]
 pub(crate) struct Destinations {
@@ -45,7 +50,11 @@ pub(crate) struct Destinations {
     has_varied: AtomicBool,
     /// The [`destination`] of a request without cookies.
     of_visitors: OnceLock<Option<String>>,
+    has_asked_ahead: AtomicBool,
     sign_in_page: OnceLock<String>,
+    /// A page to which both visitors and new logins are sent. It is the sign-in page of a site whose logins do not work, or an
+    /// ordinary one.
+    ambiguous_page: OnceLock<String>,
     failed_inquiries: AtomicU32,
     broken_inquiries: AtomicU32,
 }
@@ -60,10 +69,18 @@ impl Destinations {
         }
     }
 
-    /// Whether `page` may yet turn out to be the sign-in page. If a step always ends at one page, nothing tells that from a
-    /// page which has moved.
-    pub(crate) fn is_suspect(&self, page: &str) -> bool {
+    pub(crate) fn has_varied(&self) -> bool {
         self.has_varied.load(Ordering::Relaxed)
+    }
+
+    /// Whether the caller is the one to ask where visitors end, before any user is turned away.
+    pub(crate) fn takes_question_ahead(&self) -> bool {
+        !self.has_asked_ahead.load(Ordering::Relaxed) && !self.has_asked_ahead.swap(true, Ordering::Relaxed)
+    }
+
+    /// Whether `page` may yet turn out to be the sign-in page.
+    pub(crate) fn is_suspect(&self, page: &str) -> bool {
+        !self.is_ambiguous(page)
             && self.sign_in_page().is_none()
             && self
                 .of_visitors
@@ -90,6 +107,14 @@ impl Destinations {
 
     pub(crate) fn note_sign_in_page(&self, page: &str) {
         self.sign_in_page.get_or_init(|| page.to_owned());
+    }
+
+    pub(crate) fn note_ambiguous_page(&self, page: &str) {
+        self.ambiguous_page.get_or_init(|| page.to_owned());
+    }
+
+    pub(crate) fn is_ambiguous(&self, page: &str) -> bool {
+        is_page(self.ambiguous_page.get().map(String::as_str), page)
     }
 
     pub(crate) fn sign_in_page(&self) -> Option<&str> {
