@@ -72,9 +72,12 @@ def main() -> None:
         sys.exit(__doc__)
     arms = [(Path(tally).resolve(), lines) for tally in sys.argv[1:] for lines in (0, 1000)]
     rounds = [[measure(*arm) for arm in arms] for _ in range(ROUNDS)]
+    names = list(rounds[0][0])
+    print("| binary | log |", " | ".join(names), "|")
+    print("|---|--:|" + "--:|" * len(names))
     for (tally, lines), runs in zip(arms, zip(*rounds, strict=True), strict=True):
-        medians = (f"{name}: {statistics.median(run[name] for run in runs):.2f}" for name in runs[0])
-        print(f"{tally}, {lines // 10} MB", *medians, sep="   ")
+        medians = (f"{statistics.median(run[name] for run in runs):.2f}" for name in names)
+        print(f"| {tally.name} | {lines // 10} MB |", " | ".join(medians), "|")
 
 
 if __name__ == "__main__":

@@ -3,21 +3,30 @@
 /// Only the start of a line is examined, which bounds the cost of a long one.
 const EXAMINED_BYTES: usize = 512;
 
-/// Whether each byte belongs to a word. A table, because every byte of a log is looked up.
-static IN_WORD: [bool; 256] = {
-    let mut table = [true; 256];
+// The classes of bytes. Those of a word are combined with `|`.
+const SEPARATOR: u8 = 0;
+const HEX_LETTER: u8 = 1;
+const LETTER: u8 = 2;
+const DIGIT: u8 = 4;
+
+/// A table, because every byte of a log is looked up.
+static CLASSES: [u8; 256] = {
+    let mut table = [LETTER; 256];
     let mut byte = 0_u8;
     while byte.is_ascii() {
-        table[byte as usize] = byte.is_ascii_alphanumeric();
+        table[byte as usize] = match byte {
+            b'0'..=b'9' => DIGIT,
+            b'a'..=b'f' | b'A'..=b'F' => HEX_LETTER,
+            b'g'..=b'z' | b'G'..=b'Z' => LETTER,
+            _ => SEPARATOR,
+        };
         byte += 1;
     }
     table
 };
 
-fn words(line: &[u8]) -> impl Iterator<Item = &[u8]> {
-    line[..line.len().min(EXAMINED_BYTES)]
-        .split(|byte| !IN_WORD[usize::from(*byte)])
-        .filter(|word| !word.is_empty())
+fn examined(line: &[u8]) -> &[u8] {
+    &line[..line.len().min(EXAMINED_BYTES)]
 }
 
 /// What lines have in common that differ only in numbers, times and ids.
@@ -26,13 +35,28 @@ pub struct Shape(u64);
 
 impl Shape {
     /// A hash (FNV-1a) of the words that have no digit and are not hexadecimal.
+    ///
+    /// A program that logs faster than this runs has to wait. So it is one plain loop, which is quick even without optimisation.
     pub fn of(line: &[u8]) -> Self {
-        let is_id =
-            |word: &[u8]| word.iter().any(u8::is_ascii_digit) || word.iter().all(u8::is_ascii_hexdigit);
-        let letters = words(line).filter(|word| !is_id(word)).flatten();
-        Self(letters.fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
-            (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        }))
+        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+        let (mut with_word, mut word_classes) = (hash, SEPARATOR);
+        let mut rest = examined(line);
+        loop {
+            if let [byte, later @ ..] = rest
+                && CLASSES[*byte as usize] != SEPARATOR
+            {
+                word_classes |= CLASSES[*byte as usize];
+                with_word = (with_word ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+                rest = later;
+                continue;
+            }
+            if word_classes & (LETTER | DIGIT) == LETTER {
+                hash = with_word;
+            }
+            (with_word, word_classes) = (hash, SEPARATOR);
+            let [_, later @ ..] = rest else { return Self(hash) };
+            rest = later;
+        }
     }
 }
 
@@ -50,7 +74,8 @@ pub enum Severity {
 impl Severity {
     /// That of its most alarming word.
     pub fn of(line: &[u8]) -> Self {
-        words(line).map(Self::of_word).max().unwrap_or(Self::Plain)
+        let words = examined(line).split(|byte| CLASSES[usize::from(*byte)] == SEPARATOR);
+        words.map(Self::of_word).max().unwrap_or(Self::Plain)
     }
 
     fn of_word(word: &[u8]) -> Self {

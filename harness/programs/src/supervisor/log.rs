@@ -19,7 +19,7 @@ const RECENT_BYTES: usize = 16 << 10;
 const REPORTED_LINES: usize = 20;
 /// Limits on the bytes per read and per round (one call of `Log::copy`), so that endless output cannot stall the supervisor.
 const BYTES_PER_READ: usize = 64 << 10;
-const BYTES_PER_ROUND: usize = 16 * BYTES_PER_READ;
+pub(super) const BYTES_PER_ROUND: usize = 16 * BYTES_PER_READ;
 
 #[derive(Debug)]
 pub(super) struct Log {
@@ -66,8 +66,8 @@ impl Log {
         exits.unwrap_or_default()
     }
 
-    /// Appends the output that `read` returns without blocking, but no more than one round of it.
-    pub(super) fn copy(&mut self, mut read: impl FnMut(&mut [u8]) -> io::Result<usize>) {
+    /// Appends the output that `read` returns without blocking, but no more than one round of it. Returns its length.
+    pub(super) fn copy(&mut self, mut read: impl FnMut(&mut [u8]) -> io::Result<usize>) -> usize {
         let mut buffer = vec![0; BYTES_PER_READ];
         let mut copied = 0;
         while copied < BYTES_PER_ROUND {
@@ -77,9 +77,10 @@ impl Log {
                     copied += length;
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Ok(_) | Err(_) => return,
+                Ok(_) | Err(_) => break,
             }
         }
+        copied
     }
 
     /// Appends output of the program, without secrets.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
+use nix::fcntl::{FcntlArg, fcntl};
 use tally_core::{HoldKind, Moment};
 use tally_disk::Interference;
 use tally_history::Doubt;
@@ -18,7 +19,7 @@ use tokio::sync::mpsc::Receiver;
 
 use super::disk::ProgramDisk;
 use super::interference;
-use super::log::Log;
+use super::log::{BYTES_PER_ROUND, Log};
 use super::stop::Stopping;
 use crate::driver::DRIVER_EXITED;
 use crate::message::{Config, Event, Instruction};
@@ -34,6 +35,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// Delay before restarting a program that exceeded its memory limit, as systemd would restart it.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// Half of what a pipe holds by default (pipe(7)). A program that writes this much between two reads may soon have to wait.
+const BURST_BYTES: usize = 32 << 10;
 
 /// The desired state of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,7 +127,10 @@ pub(super) async fn supervise(
             () = supervisor.disk.struck.notified() => {}
             output = supervisor.output.readable() => {
                 output?;
-                supervisor.log.copy(|buffer| supervisor.output.try_read(buffer));
+                if supervisor.log.copy(|buffer| supervisor.output.try_read(buffer)) >= BURST_BYTES {
+                    // Only the pipes of such programs grow, because all pipes of a user share one limit.
+                    let _refused = fcntl(&supervisor.pipe, FcntlArg::F_SETPIPE_SZ(BYTES_PER_ROUND as i32));
+                }
             }
             () = sleep_until(due) => {}
         }
