@@ -53,7 +53,7 @@ pub use run_report::{
     AgentFacts, Attachment, Correctness, ExpectationLine, ExpectedLatency, GeneratorFacts, Memory, RunReport,
     TrialReport, Violation,
 };
-pub use service::violation_row;
+pub use service::{checker_lines, violation_row};
 pub use statistics::{Interval, median, median_interval};
 pub use table::{Layout, Table, Text, Tone, named_row, sanitize};
 pub use warning::{Warning, WarningCode};

@@ -196,7 +196,11 @@ fn correctness(doc: &mut Document, findings: &Correctness, recovery: Option<Vec<
     if doc.shows(Detail::Summary) {
         return doc.table(table(rows));
     }
-    // The briefest report has a line for each checker instead of the table.
+    checker_lines(doc, findings);
+}
+
+/// Writes a line for each checker: its result, and what it has tested. The briefest report has these instead of a table.
+pub fn checker_lines(doc: &mut Document, findings: &Correctness) {
     for result in &findings.checkers {
         let (tone, word) = tone_and_word(result.validity);
         doc.paragraph(Text::badge(tone, &format!("{word} {}", result.checker)).then(checker_details(result)));

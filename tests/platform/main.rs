@@ -22,6 +22,7 @@ mod function_experiments;
 mod functions;
 mod gateway;
 mod golden;
+mod http_experiments;
 mod http_functions;
 mod kill_nine;
 mod many_functions;

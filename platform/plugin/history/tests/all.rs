@@ -10,6 +10,7 @@ mod requests;
 mod trial;
 
 mod histories;
+mod http_calls;
 mod mutations;
 mod record;
 mod reference;

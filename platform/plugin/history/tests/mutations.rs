@@ -402,7 +402,7 @@ fn a_missing_line_is_detected() {
     let is_request_five = |line: &HistoryLine| match line {
         HistoryLine::Op(op) => op.n == 5,
         HistoryLine::Read(read) => read.n == 5,
-        HistoryLine::Stray(_) => false,
+        HistoryLine::Stray(_) | HistoryLine::Call(_) => false,
     };
     let mut lines = clean(&mut Random(1));
     lines.retain(|line| !is_request_five(line));

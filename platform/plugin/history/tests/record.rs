@@ -53,6 +53,7 @@ fn every_kind_of_line_is_read_back() {
             HistoryLine::Op(operation) => trial.operation(operation).unwrap(),
             HistoryLine::Read(read) => trial.read(read).unwrap(),
             HistoryLine::Stray(stray) => trial.stray(stray).unwrap(),
+            HistoryLine::Call(call) => trial.http_call(call).unwrap(),
         }
     }
     trial.finish().unwrap();

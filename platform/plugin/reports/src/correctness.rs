@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 
 use tally_history::Extra;
 use tally_platform_history::Audit;
-use tally_reports::{Correctness, Detail, Document, Layout, Table, Text, Tone, unit, violation_row};
+use tally_reports::{
+    Correctness, Detail, Document, Layout, Table, Text, Tone, checker_lines, unit, violation_row,
+};
 
 /// Stores the results of the audit.
 pub(crate) fn store_audit(correctness: &mut Correctness, check: &Extra) {
@@ -21,10 +23,17 @@ pub(crate) fn store_audit(correctness: &mut Correctness, check: &Extra) {
 }
 
 pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
+    // Only a trial with an HTTP load counts failed checks.
+    let has_http_load = correctness.unmet.is_some();
+    let wrong_meaning = if has_http_load {
+        "differs from what Tally computed itself"
+    } else {
+        "differs from the reference evaluator"
+    };
     // Each kind of violation: its count, its name and its meaning.
     let mut violation_kinds = vec![
         (correctness.lost, "lost", "accepted, but without an outcome"),
-        (correctness.wrong, "wrong", "differs from the reference evaluator"),
+        (correctness.wrong, "wrong", wrong_meaning),
         (
             correctness.duplicated,
             "duplicated",
@@ -54,12 +63,24 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
         ));
     }
 
+    if let Some(unmet) = correctness.unmet {
+        violation_kinds.push((
+            unmet,
+            "failed a check",
+            "responses that did not pass a check; errors count only outside the faults",
+        ));
+    }
+
     let flaws: BTreeMap<String, u64> = correctness.extra.get("flaws");
     let flaw_count: u64 = flaws.values().sum();
     let violations = flaw_count + violation_kinds.iter().map(|(count, ..)| *count).sum::<u64>();
     doc.paragraph(correctness.summary_line(
         violations,
-        "accepted",
+        if has_http_load {
+            "that succeeded"
+        } else {
+            "accepted"
+        },
         violation_kinds.iter().map(|(count, name, _)| (*count, *name)),
     ));
 
@@ -85,6 +106,9 @@ pub(crate) fn section(doc: &mut Document, correctness: &Correctness) {
         let text = badge.then(format!("{audited} of {total} audited, {result}"));
         text.note("An audit verifies every signature against the keys in the run directory.")
     });
+    if has_http_load {
+        checker_lines(doc, correctness);
+    }
 
     if doc.shows(Detail::Full) {
         let rows = violation_kinds

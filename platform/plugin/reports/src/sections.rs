@@ -16,6 +16,9 @@ use crate::{arms, calibration, correctness, layers, live_hpa, metrics, reaction}
 #[derive(Clone, Copy, Debug)]
 pub struct Platform;
 
+/// The field of a trial's results that says whether it has loaded functions over HTTP.
+const HAS_HTTP_LOAD: &str = "has_http_load";
+
 static SUBJECT: Subject = Subject {
     name: "platform",
     detects_faults: true,
@@ -88,12 +91,14 @@ impl Sections for Platform {
         &SUBJECT
     }
 
-    /// A trial is the platform's unless it counts responses that failed a check, which only a service's trial does.
+    /// A trial is the platform's unless it counts responses that failed a check, which a service's trial does, and
+    /// of the platform's only one with an HTTP load.
     fn applies_to(&self, trial: &TrialReport) -> bool {
-        trial
-            .correctness
-            .as_ref()
-            .is_none_or(|correctness| correctness.unmet.is_none())
+        trial.extra.get(HAS_HTTP_LOAD)
+            || trial
+                .correctness
+                .as_ref()
+                .is_none_or(|correctness| correctness.unmet.is_none())
     }
 
     fn caveat(&self, trial: &TrialReport) -> Option<String> {
@@ -163,6 +168,9 @@ impl Sections for Platform {
     ) -> tally_history::Result<()> {
         if let Some(counts) = &mut trial.correctness {
             correctness::store_audit(counts, check);
+        }
+        if reader.http_functions()?.is_some() {
+            trial.extra.set(HAS_HTTP_LOAD, &true);
         }
         let autoscalers = live_hpa::compare_with_model(&reader.autoscalers()?.0);
         if !autoscalers.is_empty() {

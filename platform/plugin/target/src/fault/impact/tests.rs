@@ -359,3 +359,52 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn under_an_http_load_a_fault_counts_only_if_that_load_went_through_its_set() {
+    let request = |intended, number| Answered {
+        intended,
+        done: Some(intended + 10),
+        sets: vec![SetId {
+            layer: Layer::Call,
+            number,
+        }],
+    };
+    let slow_in_other_set = Answered {
+        done: Some(9_000_000),
+        ..request(300, 2)
+    };
+    for (victim, http, counts) in [
+        ("call-1/worker", vec![request(300, 1)], true),
+        ("call-1/worker", vec![], false),
+        ("call-1/worker", vec![request(10, 1), request(5_000, 1)], false),
+        ("call-1/worker", vec![request(10, 1), request(300, 2)], false),
+        // Another set has finished what the victim may have begun.
+        (
+            "call-1/worker",
+            vec![request(10, 1), slow_in_other_set.clone()],
+            true,
+        ),
+        ("call-1/worker", vec![request(10, 2), slow_in_other_set], false),
+        ("add-1/worker", vec![request(300, 1)], false),
+    ] {
+        let promises = Promises {
+            measure: tally_history::Window::ALWAYS,
+            recovery: None,
+            is_pinned: false,
+            loads: Vec::new(),
+        };
+        let impact = Impact {
+            // An expression in the same set does not stand in for the HTTP load.
+            answered: vec![request(300, 1)],
+            ..Impact::new(promises)
+        };
+        let traffic = HttpTraffic {
+            layers: [Layer::Call].into(),
+            requests: http,
+        };
+        let mut records = [fault("worker", victim)];
+        impact.explain_with_http(&mut records, &[], &traffic);
+        assert_eq!(records[0].problem.is_none(), counts, "{victim} {traffic:?}");
+    }
+}
