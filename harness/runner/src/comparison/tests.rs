@@ -111,7 +111,7 @@ fn text(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
 }
 
 /// With equal arms on a busy machine, at most 1 comparison in 20 calls an arm better or worse, and at most 1 in 40 calls it
-/// worse; twice as many with only six trials. `docs/guides/comparisons.md` promises this.
+/// worse; twice as many with only six trials. `docs/reference/statistics.md` promises this.
 #[test]
 #[ignore = "long: run with --ignored"]
 fn equal_arms_are_rarely_called_better_or_worse() {

@@ -1,9 +1,6 @@
-//! Modules as bytes: their files, their versions, and the one that is built in.
+//! Modules as bytes: their versions, and the one that is built in.
 
-use std::io::{self, Read as _};
-use std::path::Path;
-
-use tally_model::function::{MAX_MODULE_BYTES, Version};
+use tally_model::function::Version;
 
 /// A command that copies standard input to standard output, for benchmarks that must work without a compiler. The test below
 /// has its source.
@@ -19,25 +16,6 @@ pub const ECHO_MODULE: &[u8] = b"\0asm\x01\0\0\0\
 /// The version that a module is deployed as.
 pub fn version_of(module: &[u8]) -> Version {
     Version(blake3::hash(module).into())
-}
-
-/// The contents of a module's file.
-///
-/// # Errors
-/// If it cannot be read, or is too large.
-pub fn read_module(path: &Path) -> io::Result<Vec<u8>> {
-    let mut module = Vec::new();
-    std::fs::File::open(path)?
-        .take(MAX_MODULE_BYTES as u64 + 1)
-        .read_to_end(&mut module)?;
-
-    if module.len() > MAX_MODULE_BYTES {
-        return Err(io::Error::other(format!(
-            "a module has at most {} MiB",
-            MAX_MODULE_BYTES >> 20
-        )));
-    }
-    Ok(module)
 }
 
 #[cfg(test)]

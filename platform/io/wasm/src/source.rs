@@ -3,7 +3,7 @@
 //! A handler is loaded once, here, by its interpreter in the sandbox. Its module is that interpreter with an [image](crate::image)
 //! of the result. So a handler that cannot load is never deployed, no call pays for loading, and members need no interpreter.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -72,6 +72,11 @@ pub enum ReadError {
     HandlerTooLarge(usize),
 }
 
+/// Whether a path is that of a handler's source, as far as its name tells.
+pub fn names_handler(path: &Path) -> bool {
+    path.is_dir() || Language::of(path).is_some()
+}
+
 /// The module for a path: that of a module, of a `.js`, `.mjs` or `.py` file, or of a directory with a handler. Loading a handler
 /// can take seconds. The same files, interpreter and `deployment` always give the same module.
 ///
@@ -128,10 +133,9 @@ fn find_handler(directory: &Path) -> Result<PathBuf, ReadError> {
 /// A module may have any name, also that of a script.
 fn is_module(path: &Path) -> io::Result<bool> {
     let mut start = Vec::new();
-    io::copy(
-        &mut io::Read::take(std::fs::File::open(path)?, MODULE_HEADER.len() as u64),
-        &mut start,
-    )?;
+    std::fs::File::open(path)?
+        .take(MODULE_HEADER.len() as u64)
+        .read_to_end(&mut start)?;
     Ok(start == MODULE_HEADER)
 }
 

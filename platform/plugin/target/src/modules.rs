@@ -9,7 +9,7 @@ use tally_model::function::{Variables, Version};
 use tally_platform_config::{PlatformExperiment as _, Variable};
 use tally_request::{Name, Scope};
 use tally_secrets::{Secret, looks_generated};
-use tally_wasm::{Deployment, Program, Salt, embed_variables, read_function, version_of};
+use tally_wasm::{Deployment, Program, Salt, embed_variables, names_handler, read_function, version_of};
 
 /// A shorter value keeps no secret, and masking `1` or `debug` would garble other text.
 const MIN_MASKED_BYTES: usize = 6;
@@ -94,11 +94,8 @@ impl Modules {
 /// The first that cannot be a function.
 pub fn check_function_files(experiment: &Experiment) -> Result<(), String> {
     for (name, path) in experiment.functions() {
-        let metadata = std::fs::metadata(path).map_err(|error| describe_problem(name, path, &error))?;
-        let is_source = path
-            .extension()
-            .is_some_and(|extension| ["js", "mjs", "py"].iter().any(|known| extension == *known));
-        if !metadata.is_dir() && !is_source {
+        std::fs::metadata(path).map_err(|error| describe_problem(name, path, &error))?;
+        if !names_handler(path) {
             Module::read(name, path, experiment.serves_http(name), Variables::default())?;
         }
     }
