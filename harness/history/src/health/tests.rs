@@ -564,3 +564,15 @@ fn read_backs_have_the_error_budget_of_their_own_load() {
         );
     }
 }
+
+/// No lane has such an outage, because lanes are judged from the first fault on.
+#[test]
+fn a_service_that_serves_nothing_any_more_has_an_outage_without_any_fault() {
+    for (until, lapses) in [(10_000, vec![Some(Lapse::Proven)]), (9_000, vec![])] {
+        let outages = recorded(&load(0, 50, failing(2_000..until))).outages(&[]);
+        assert_eq!(
+            Vec::from_iter(outages.iter().map(|outage| outage.row.lapse)),
+            lapses
+        );
+    }
+}
