@@ -20,7 +20,7 @@ core_js() {
 }
 
 javascript() {
-  link_reactor $((512 << 10)) -O2 -Wall -Werror -I"$HERE" -isystem ../quickjs -isystem ../bearssl/inc \
+  link_reactor $((352 << 10)) -O2 -Wall -Werror -I"$HERE" -isystem ../quickjs -isystem ../bearssl/inc \
     "$HERE"/{guest.c,javascript/*.c} ../{quickjs,bearssl}/*.o
   NODE_PATH=$CACHE/core_js/packages esbuild "$HERE/javascript/runtime.js" --bundle --minify-whitespace --target=es2022 --outfile=lib/runtime.js
   licenses QuickJS ../quickjs/LICENSE BearSSL ../bearssl/LICENSE.txt core-js ../core_js/LICENSE

@@ -38,7 +38,7 @@ python_library() {
 # compile_python DIRECTORY: replaces the sources in a part of the library by bytecode, and deletes all else.
 compile_python() {
   find "$1" -type f ! -name '*.py' -delete
-  # Docstrings and columns would be a third of it.
+  # Docstrings and columns would only enlarge every function's module.
   PYTHONHASHSEED=0 python3.11 -OO -X no_debug_ranges -m compileall -q -b --invalidation-mode unchecked-hash -d "/lib/python3.11${1#.}" "$1"
   find "$1" -name '*.py' -delete
   find "$1" -type d -empty -delete

@@ -1,6 +1,7 @@
 """Loads a handler at deployment, and calls it. main.c calls `load` once, and `call` in each copy of the memory that this leaves."""
 
 import gc
+import io
 import json
 import os
 import sys
@@ -17,6 +18,7 @@ _, PATH, MODE = host.arguments()
 ENTRY = PATH.removeprefix("/app/")
 # CPython's usual limit. Its WASI port lowers it for a smaller stack than that of steps.sh.
 RECURSION_LIMIT = 1000
+STDERR = 2
 
 serve: Callable[[], None]
 
@@ -56,6 +58,13 @@ def find_handler(module: ModuleType) -> Callable[[], None]:
     log.refuse(f"{ENTRY} has no handler. Write {example}.")
 
 
+def refuse_open_files() -> None:
+    """A snapshot has only memory, so in a call the descriptor would be closed, or that of another file."""
+    for value in gc.get_objects():
+        if type(value) is io.FileIO and not value.closed and value.fileno() > STDERR:
+            log.refuse(f"{ENTRY} leaves {value.name} open. Read it at the top level with `with open(...)`, or open it in the handler.")
+
+
 def load() -> None:
     global serve
     log.redirect_output()
@@ -68,14 +77,15 @@ def load() -> None:
 
     try:
         module = import_entry()
-    except BaseException as error:
+    except BaseException as error:  # noqa: BLE001
         log.fail(error, ENTRY)
     serve = find_handler(module)
     coroutines.prepare(getattr(module, "handler", None))
     log.flush()
 
-    # No call then spends time on collecting what was loaded.
     gc.collect()
+    refuse_open_files()
+    # No call then spends time on collecting what was loaded.
     gc.freeze()
 
 
@@ -84,6 +94,6 @@ def call() -> None:
         if "random" in sys.modules and hasattr(sys.modules["random"], "seed"):
             sys.modules["random"].seed(int.from_bytes(os.urandom(32)))
         serve()
-    except BaseException as error:
+    except BaseException as error:  # noqa: BLE001
         log.fail(error, ENTRY)
     log.flush()
