@@ -39,6 +39,7 @@ topics=(
   'rehearsal 1 tests/benchmarks/rehearsal.py "$TALLY" 3'
   'functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'
   'http-functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions --http'
+  'handlers 5 TALLY_INTERPRETERS=$(platform/interpreters/build target/interpreters) tests/benchmarks/handlers.py "$TALLY"'
   'idle 1 tests/benchmarks/idle.py "$TALLY"'
   'reaction 2 cargo bench reaction'
   'policies 2 cargo bench scaling/policies -- --seeds 20'

@@ -13,6 +13,7 @@ export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin:$cache/tools/bin"
 # The tests start Python very often, and pyenv's shim takes several times as long to start as the interpreter behind it.
 if [[ $(command -v python3) == */shims/* ]]; then PATH="$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH"; fi
 export TALLY_KIND_CACHE="$cache/kind-node" TALLY_APPS="${CI_CACHE:-$HOME/.cache}/tally-apps" TALLY_ZOO="${CI_CACHE:-$HOME/.cache}/tally-zoo"
+export TALLY_INTERPRETERS="$cache/interpreters" TALLY_INTERPRETERS_CACHE="$cache/interpreters-build"
 # Experiments run as a user's would: in an empty directory outside the clone.
 export TALLY_CI_WORK="${TALLY_CI_WORK:-$(mktemp -d "${TMPDIR:-/tmp}/tally-ci.XXXXXX")}"
 work="$TALLY_CI_WORK"

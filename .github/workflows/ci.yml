@@ -37,12 +37,12 @@ jobs:
             stages: test test-long bench etcd-client
             full: crowded
           - name: services
-            stages: build simulation catalog zoo known-bugs services releases demo standbys package leaks
+            stages: build interpreters simulation catalog zoo known-bugs services releases demo standbys package leaks
           - name: containers
             stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
             full: kind-autoscalers
           - name: platform
-            stages: build functions kind-image kind-up kind-platform kind-cleanup kind-down kind-fixture leaks
+            stages: build interpreters functions handlers kind-image kind-up kind-platform kind-cleanup kind-down kind-fixture leaks
             full: kind-scaling kind-installed
     runs-on: ubuntu-24.04
     # The stages need root on Debian 12, with FUSE, namespaces and a Docker whose containers' processes they can see.

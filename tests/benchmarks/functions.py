@@ -207,12 +207,12 @@ def first_response(server: subprocess.Popen[bytes], port: int) -> None:
 
 
 @contextlib.contextmanager
-def peer(command: str) -> Iterator[tuple[subprocess.Popen[bytes], int, str]]:
+def peer(command: str, files: dict[str, str] = PEER_FILES) -> Iterator[tuple[subprocess.Popen[bytes], int, str]]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
 
     with tempfile.TemporaryDirectory() as folder:
-        for name, text in PEER_FILES.items():
+        for name, text in files.items():
             Path(folder, name).write_text(text)
         with subprocess.Popen(command.format(port).split(), cwd=folder) as server:
             try:

@@ -1,0 +1,63 @@
+// Uses the web APIs that Tally implements itself. handlers.py compares its result with Node's.
+const bytes = (...values) => new Uint8Array(values);
+const list = (buffer) => [...new Uint8Array(buffer)];
+
+async function outcome(action) {
+  try {
+    return await action();
+  } catch (error) {
+    return `throws ${error.name}`;
+  }
+}
+
+function decodeByteByByte(encoded) {
+  const decoder = new TextDecoder();
+  return [...Array.from(encoded, (byte) => decoder.decode(bytes(byte), { stream: true })), decoder.decode()];
+}
+
+async function signatures(hash, secret) {
+  const key = await crypto.subtle.importKey("raw", secret, { name: "HMAC", hash }, false, ["sign", "verify"]);
+  const signature = await crypto.subtle.sign("HMAC", key, bytes(1, 2));
+  const verify = (given, data) => crypto.subtle.verify("HMAC", key, given, data);
+  return [list(signature), await verify(signature, bytes(1, 2)), await verify(signature, bytes(1)), await verify(bytes(), bytes(1, 2))];
+}
+
+const describe = async (message) => [message.status ?? message.method, [...message.headers], await message.text()];
+
+const cases = [
+  () => [...new TextEncoder().encode("aé€😀\ud800")],
+  () => ["a€", "😀😀"].map((text) => new TextEncoder().encodeInto(text, new Uint8Array(5))).map(({ read, written }) => [read, written]),
+  () => new TextDecoder().decode(bytes(0xef, 0xbb, 0xbf, 0x80, 65, 0xe2, 0x82, 66, 0xed, 0xa0, 0x80, 0xc0, 0xaf, 0xf4, 0x90, 0, 0xf0, 0x9f)),
+  () => new TextDecoder("utf-8", { fatal: true }).decode(bytes(0xff)),
+  () => decodeByteByByte(new TextEncoder().encode("aé€😀")),
+  () => crypto.subtle.digest("SHA-1", new DataView(bytes(1, 2, 3, 4).buffer, 1, 2)).then(list),
+  () => crypto.subtle.digest("SHA-384", bytes()).then(list),
+  () => crypto.subtle.digest("SHA-256", "text"),
+  () => signatures("SHA-256", new Uint8Array(200).fill(7)),
+  () => signatures("SHA-1", bytes()),
+  () => [...new Headers([["B", " 1 "], ["a", 2], ["b", "3"], ["Set-Cookie", "x"], ["set-cookie", "y"]])],
+  () => new Headers({ a: "1\r\nb: 2" }),
+  () => new Headers({ "a b": "1" }),
+  () => describe(new Response("é")),
+  () => describe(new Response(new URLSearchParams({ a: "b c&" }), { status: 404 })),
+  () => describe(Response.json([1], { status: 201, headers: { "X-A": "1" } })),
+  () => describe(Response.redirect("http://example.com/a", 307)),
+  () => describe(new Response(new Response("passed on").body)),
+  () => describe(new Request("http://example.com/", { method: "post", body: bytes(65) }).clone()),
+  () => new Response("", { status: 99 }),
+  () => new Response("{").json(),
+  () => [new URL("../b?x=ü#y", "http://münchen.example:80/a/c").href, btoa("\xff"), atob("YWJj")],
+  () => new Promise((resolve) => {
+    const order = [];
+    setTimeout(() => resolve(order), 30);
+    setTimeout((value) => order.push(value), 1, "timer");
+    clearTimeout(setTimeout(() => order.push("cleared")));
+    queueMicrotask(() => order.push("microtask"));
+  }),
+];
+
+export default async function () {
+  const outcomes = [];
+  for (const action of cases) outcomes.push(await outcome(action));
+  return outcomes;
+}

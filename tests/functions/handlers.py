@@ -1,0 +1,303 @@
+#!/usr/bin/env python3
+"""Handlers in JavaScript and Python on a local platform with PBFT:  tests/functions/handlers.py TALLY [ARGUMENT OF unittest]...
+
+Needs the interpreters, pip and npm.
+"""
+
+import hashlib
+import hmac
+import http.client
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+import uuid
+from pathlib import Path
+from urllib.parse import urlsplit
+
+ROOT = Path(__file__).resolve().parents[2]
+TALLY = Path(sys.argv.pop(1)).resolve()
+gateway = ""
+
+
+def run(*command, succeeds=True):
+    """Its output and its errors."""
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    assert (done.returncode == 0) == succeeds, f"{command} ended with {done.returncode}:\n{done.stdout}"
+    return done.stdout.strip()
+
+
+def write(path, content):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_bytes(content if isinstance(content, bytes) else content.encode())
+
+
+def deploy(path, source, *flags, succeeds=True):
+    """Deploys `f`: the file, or its directory if the path has one."""
+    write(path, source)
+    return run(TALLY, "deploy", "f", Path(path).parts[0], *flags, succeeds=succeeds)
+
+
+def calc(*arguments, succeeds=True):
+    return run(TALLY, "calc", f"f({', '.join(map(json.dumps, arguments))})", "--wait", "120", succeeds=succeeds)
+
+
+def request(method, path, body=None, headers=None):
+    connection = http.client.HTTPConnection(gateway, timeout=120)
+    connection.request(method, path, body, headers or {})
+    response = connection.getresponse()
+    response.body = response.read()
+    connection.close()
+    return response
+
+
+def setUpModule():
+    global gateway
+    work = unittest.enterModuleContext(tempfile.TemporaryDirectory())
+    os.chdir(work)
+    os.environ["PATH"] = f"{work}:{os.environ['PATH']}"
+    Path("tally").symlink_to(TALLY)
+    os.environ["TALLY_STATE_DIR"] = f"{work}/state"
+    unittest.addModuleCleanup(run, TALLY, "-q", "down")
+    gateway = urlsplit(run(TALLY, "-q", "up", "--protocol", "pbft")).netloc
+
+
+class InNewDirectory(unittest.TestCase):
+    def setUp(self):
+        os.chdir(tempfile.mkdtemp(dir=Path(os.environ["TALLY_STATE_DIR"]).parent))
+
+
+class Guide(InNewDirectory):
+    def test_its_commands_work_as_printed(self):
+        blocks = re.findall(r"^```(\w+)\n(.*?)^```", (ROOT / "docs/platform/javascript-and-python.md").read_text(), re.DOTALL | re.MULTILINE)
+        for language, text in blocks:
+            if language != "sh":
+                write(text.split()[1], text)
+        write("commands", "".join(text for language, text in blocks if language == "sh"))
+
+        # The guide starts a platform of its own.
+        state = f"TALLY_STATE_DIR={Path.cwd()}/state"
+        self.addCleanup(run, "env", state, TALLY, "-q", "down")
+        output = run("env", state, "bash", "-euo", "pipefail", "commands")
+        for expected in ('{"greeting":"Hello, Ann!"}', '{"total":7}', "\n12\n", "<h1>Title</h1>", "\n1.10.0\n", 'File "total.py", line 5'):
+            self.assertIn(expected, output)
+
+
+class BothLanguages:
+    """A subclass has the file's extension and the handlers."""
+
+    def deploy(self, source, *flags, succeeds=True):
+        return deploy(f"main.{self.extension}", source, *flags, succeeds=succeeds)
+
+    def test_json_regular_expressions_and_hashes(self):
+        self.deploy(self.library, "--env", "KEY=sesame")
+        digests = [hashlib.sha256("é1 b22".encode()).hexdigest(), hmac.digest(b"sesame", "é1 b22".encode(), "sha512").hex()]
+        self.assertEqual(json.loads(calc('{"text": "\\u00e91 b22"}')), [["1", "22"], *digests])
+
+    def test_failures_reach_the_author(self):
+        self.deploy(self.failing)
+        for argument in ("plain", "after much logging", "deep", "long message"):
+            with self.subTest(argument):
+                output = calc(argument, succeeds=False)
+                self.assertIn("no luck", output)
+                self.assertRegex(output, rf'(?<!/)main\.{self.extension}(:|", line )2\b')
+                self.assertNotRegex(output, "_tally|<tally>")
+        for argument in ("recursion", "nested JSON"):
+            self.assertRegex(calc(argument, succeeds=False), "RecursionError|stack overflow")
+        self.assertRegex(calc("memory", succeeds=False), "MemoryError|out of memory")
+        self.assertIn("fuel", calc("endless", succeeds=False))
+        self.assertEqual(calc("other"), "fine")
+
+    def test_a_handler_that_cannot_load_is_refused_and_the_old_one_serves(self):
+        self.deploy(self.counter)
+        for source, *expected in self.unloadable:
+            with self.subTest(source):
+                output = self.deploy(source, succeeds=False)
+                for text in expected:
+                    self.assertIn(text, output)
+        write(f"large/handler.{self.extension}", self.counter)
+        with open("large/data", "wb") as data:
+            data.truncate(1 << 30)
+        self.assertIn("MiB", run(TALLY, "deploy", "f", "large", succeeds=False))
+        self.assertEqual(calc("a"), "1")
+
+    def test_no_call_sees_the_state_of_another(self):
+        self.deploy(self.counter)
+        self.assertEqual([calc(str(number)) for number in range(3)], ["1"] * 3)
+
+    def test_files_may_have_crlf_and_a_byte_order_mark(self):
+        self.deploy("\ufeff" + self.failing.replace("\n", "\r\n"))
+        self.assertEqual(calc("other"), "fine")
+        self.assertRegex(calc("plain", succeeds=False), rf'main\.{self.extension}(:|", line )2\b')
+        self.assertIn(f"main.{self.extension}", self.deploy(self.counter.encode("utf-16"), succeeds=False))
+
+    def test_time_randomness_and_hash_order_are_certified(self):
+        self.deploy(self.varying, "--http")
+        answers = []
+        for _ in range(2):
+            response = request("GET", "/fn/f")
+            self.assertEqual(response.status, 200, response.body)
+            write("answer.json", request("GET", response.headers["Tally-Certificate"]).body)
+            run(TALLY, "verify", "answer.json")
+            answers.append(json.loads(response.body))
+
+        first, second = answers
+        self.assertAlmostEqual(first["time"], time.time(), delta=600)
+        self.assertEqual(uuid.UUID(first["uuid"]).version, 4)
+        self.assertEqual(first["order"], second["order"])
+        for key in ("time", "random", "uuid"):
+            self.assertNotEqual(first[key], second[key])
+
+    def test_requests_and_responses_pass_whole(self):
+        self.deploy(self.mirror, "--http", "--env", "HTTP_X_NAME=not a header")
+        body = bytes(range(256)) * 1024
+        response = request("PUT", "/fn/f/a?q=%C3%BC+x", body, {"X-Tag": "one"})
+        self.assertEqual((response.status, response.body), (201, body))
+        self.assertEqual(response.headers["X-Seen"].encode("latin-1").decode(), "PUT ü x one False")
+        self.assertEqual(response.headers.get_all("Set-Cookie"), ["a=1", "b=2"])
+
+    def test_a_directory_has_modules_and_data(self):
+        write("app/data.json", '{"factor": 7}')
+        write(f"app/parts/scale.{self.extension}", self.imported)
+        deploy(f"app/handler.{self.extension}", self.importing)
+        self.assertEqual(calc("6"), "42")
+
+
+class JavaScript(BothLanguages, InNewDirectory):
+    extension = "js"
+    library = """
+const hex = (buffer) => Array.from(new Uint8Array(buffer), (byte) => byte.toString(16).padStart(2, "0")).join("");
+const encode = (text) => new TextEncoder().encode(text);
+const key = await crypto.subtle.importKey("raw", encode(process.env.KEY), { name: "HMAC", hash: "SHA-512" }, false, ["sign"]);
+export default async (argument) => {
+  const { text } = JSON.parse(argument);
+  return [text.match(/\\d+/g), hex(await crypto.subtle.digest("SHA-256", encode(text))), hex(await crypto.subtle.sign("HMAC", key, encode(text)))];
+};
+"""
+    failing = """function fail(depth, more = "") {
+  if (depth === 0) throw new Error("no luck" + more);
+  fail(depth - 1);
+}
+export default (how) => {
+  if (how === "after much logging") for (let line = 0; line < 500; line++) console.log("line", line);
+  if (how === "plain" || how === "after much logging") fail(0);
+  if (how === "deep") fail(300);
+  if (how === "long message") fail(0, "!".repeat(5000));
+  if (how === "recursion") fail(-1);
+  if (how === "nested JSON") JSON.parse("[".repeat(100000));
+  if (how === "memory") for (const kept = []; ; ) kept.push(new ArrayBuffer(8 << 20));
+  while (how === "endless");
+  console.log("only in the log");
+  return "fine";
+};
+"""
+    counter = "let calls = 0;\nexport default () => ++calls;\n"
+    unloadable = (
+        ("export default () => 1;\nlet x = ;", "SyntaxError", "main.js:2"),
+        ("\n\nnull.x;", "TypeError", "main.js:3"),
+        ('\nimport pad from "left-pad";', "main.js:2", "esbuild"),
+        ('import "./other.js";', "main.js:1", "directory"),
+        ("module.exports = () => 1;", "export default"),
+        ("export const x = 1;", "no handler"),
+        ("export default { fetch() {} };", "--http"),
+    )
+    varying = """export default async () => {
+  await new Promise((resolve) => setTimeout(resolve, 10));
+  return { time: Date.now() / 1000, random: Math.random(), uuid: crypto.randomUUID(), order: [...new Set("the quick brown fox")] };
+};"""
+    mirror = """export default { async fetch(request) {
+  const seen = [request.method, new URL(request.url).searchParams.get("q"), request.headers.get("x-tag"), request.headers.has("x-name") || "False"];
+  const headers = [["X-Seen", seen.join(" ")], ["Set-Cookie", "a=1"], ["Set-Cookie", "b=2"]];
+  return new Response(await request.arrayBuffer(), { status: 201, headers });
+} };"""
+    imported = 'import data from "../data.json";\nexport const scale = (number) => number * data.factor;'
+    importing = 'export default async (number) => (await import("./parts/scale.js")).scale(number);'
+
+    def test_web_apis_agree_with_node(self):
+        source = (ROOT / "tests/functions/handlers-web.mjs").read_text()
+        deploy("web.mjs", source)
+        expected = run("node", "--input-type=module", "-e", 'import f from "./web.mjs"; console.log(JSON.stringify(await f()))')
+        self.assertEqual(json.loads(calc("a")), json.loads(expected))
+
+
+class Python(BothLanguages, InNewDirectory):
+    extension = "py"
+    library = """
+import hashlib, hmac, json, os, re
+def handler(argument):
+    text = json.loads(argument)["text"]
+    return [re.findall(r"\\d+", text), hashlib.sha256(text.encode()).hexdigest(), hmac.digest(os.environb[b"KEY"], text.encode(), "sha512").hex()]
+"""
+    failing = """def fail(depth, more=""):
+    if depth == 0: raise ValueError("no luck" + more)
+    list(map(fail, [depth - 1]))
+def handler(how):
+    if how == "after much logging":
+        for line in range(500): print("line", line)
+    if how in ("plain", "after much logging"): fail(0)
+    if how == "deep": fail(300)
+    if how == "long message": fail(0, "!" * 5000)
+    if how == "recursion": fail(-1)
+    if how == "nested JSON": __import__("json").loads("[" * 100000)
+    if how == "memory": return [bytearray(8 << 20) for _ in range(99)]
+    while how == "endless": pass
+    print("only in the log")
+    return "fine"
+"""
+    counter = "calls = []\ndef handler(_):\n    calls.append(1)\n    return len(calls)\n"
+    unloadable = (
+        ("x = 1\ndef handler(:", "SyntaxError", '"main.py", line 2'),
+        ("\n\n1 / 0", "ZeroDivisionError", '"main.py", line 3'),
+        ("\nimport requests", '"main.py", line 2', "pip install --target"),
+        ("import sqlite3", "not available"),
+        ("file = open(__file__)\nhandler = print", "leaves", "main.py open"),
+        ("x = 1", "no handler"),
+        ("def app(environ, start_response): pass", "--http"),
+    )
+    varying = """
+import asyncio, random, time, uuid
+async def handler(request):
+    await asyncio.gather(asyncio.sleep(0.01), asyncio.sleep(0.02))
+    return {"time": time.time(), "random": random.random(), "uuid": str(uuid.uuid4()), "order": list(set("the quick brown fox"))}
+"""
+    mirror = """def handler(request):
+    seen = f"{request.method} {request.args['q']} {request.headers['x-tag']} {'X-Name' in request.headers}"
+    return request.data, 201, [("X-Seen", seen), ("Set-Cookie", "a=1"), ("Set-Cookie", "b=2")]
+"""
+    imported = 'import json\ndef scale(number):\n    return int(number) * json.load(open("data.json"))["factor"]'
+    importing = "def handler(number):\n    from parts.scale import scale\n    return scale(number)"
+
+    def test_the_standard_library_agrees_with_this_python(self):
+        source = """
+import base64, csv, datetime, decimal, io, struct, unicodedata, zlib, xml.etree.ElementTree as xml
+def handler(_):
+    return [str(decimal.Decimal(1) / 7), datetime.datetime.strptime("29 Feb 2024", "%d %b %Y").strftime("%A %j"),
+        base64.b64encode(struct.pack(">qd", -2, 0.1)).decode(), unicodedata.normalize("NFD", "é"), zlib.crc32(b"a"),
+        zlib.decompress(zlib.compress(b"ab" * 9)).decode(), list(csv.reader(io.StringIO('a,"b,c"'))), xml.fromstring("<a>b</a>").text]
+"""
+        self.deploy(source)
+        native = {}
+        exec(source, native)  # noqa: S102
+        self.assertEqual(json.loads(calc("a")), native["handler"]("a"))
+
+    def test_a_flask_application_serves(self):
+        run("pip", "install", "--quiet", "--target", "site", "flask==3.1.0")
+        source = """
+from flask import Flask, request, url_for
+app = Flask(__name__)
+@app.post("/users/<name>")
+def user(name):
+    return {"name": name, "age": request.json["age"], "url": url_for("user", name=name)}, 201
+"""
+        deploy("site/handler.py", source, "--http")
+        response = request("POST", "/fn/f/users/Zo%C3%AB", '{"age": 3}', {"Content-Type": "application/json"})
+        self.assertEqual((response.status, json.loads(response.body)), (201, {"name": "Zoë", "age": 3, "url": "/fn/f/users/Zo%C3%AB"}))
+        self.assertEqual(request("GET", "/fn/f/other").status, 404)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)
