@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # Builds the release archive and its checksum:  deploy/package.sh [--image] [DIRECTORY]     (default target/package; prints the archive's path)
 #
-# The archive has the binary, completions for bash, zsh and fish, man pages and licences, laid out like /usr/local:
+# The archive has the binary, completions for bash, zsh and fish, man pages, licences, and the interpreters for functions in JavaScript
+# and Python, laid out like /usr/local:
 #   sha256sum --check SHA256SUMS
 #   tar -xzf tally-VERSION-ARCH-linux.tar.gz --strip-components=1 -C /usr/local
-# The binary also runs from anywhere else. It needs a C library at least as new as the build machine's.
+# The binary also runs from anywhere else, but finds the interpreters only in this layout.
+# It needs a C library at least as new as the build machine's.
 #
 # --image adds the image tally:VERSION for agents and the platform, as a file for `docker load`. It needs Docker.
 #
-# TALLY_BINARY names a binary to pack instead of building one. Needs python3.
+# TALLY_BINARY names a binary to pack instead of building one. Needs python3, and the tools of platform/interpreters/build.
 set -euo pipefail
 
 with_image=""
@@ -70,6 +72,7 @@ install -D -m 0755 "$tally" "$work/$name/bin/tally"
 "$tally" manual "$share/man/man1" >/dev/null
 install -D -m 0644 LICENSE "$share/doc/tally/LICENSE"
 third_party_licenses >"$share/doc/tally/THIRD-PARTY-LICENSES"
+platform/interpreters/build "$share/tally/interpreters" >/dev/null
 # completions SHELL FILE
 completions() {
   mkdir -p "$(dirname "$share/$2")"

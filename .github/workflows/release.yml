@@ -35,6 +35,10 @@ jobs:
           environment-name: docker
           create-args: docker-cli
           init-shell: none
+      - name: Install the compilers of the interpreters
+        run: |
+          apt-get update -qq
+          apt-get install -qq -y --no-install-recommends clang lld llvm wasi-libc libclang-rt-14-dev-wasm32 esbuild
       - name: Build the archive and the image
         # The build records the commit, and the checkout belongs to another user than the container's.
         run: |
