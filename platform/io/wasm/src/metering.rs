@@ -4,7 +4,7 @@
 //! then skips. An interpreter would pay for every opcode at each step. So code that can be skipped is put into a *wrapper*: a `loop`
 //! that nothing branches to, and that is therefore paid for when it is reached.
 //!
-//! Entering a wrapper costs one unit. In return, each begins with an instruction that [`operator_costs`] makes free. So no call
+//! Entering a wrapper costs one unit. In return, each holds an instruction that [`operator_costs`] makes free. So no call
 //! needs more fuel than it would without wrappers at one unit per instruction.
 
 use wasmi::OperatorCost;
@@ -23,11 +23,12 @@ const BR_TABLE: u8 = 0x0e;
 /// The type of a block without parameters and results.
 const EMPTY_TYPE: u8 = 0x40;
 
-/// The engine's costs, without those of the instructions that can begin a wrapper. Nearly every statement begins with one.
+/// The engine's costs, without those of the instructions that pay for a wrapper. Nearly every statement has one.
 pub(crate) fn operator_costs() -> OperatorCost {
     OperatorCost {
         local_get: 0,
         i32_const: 0,
+        i64_const: 0,
         br: 0,
         ..OperatorCost::default()
     }
@@ -36,7 +37,10 @@ pub(crate) fn operator_costs() -> OperatorCost {
 fn is_free(operator: &Operator<'_>) -> bool {
     matches!(
         operator,
-        Operator::LocalGet { .. } | Operator::I32Const { .. } | Operator::Br { .. }
+        Operator::LocalGet { .. }
+            | Operator::I32Const { .. }
+            | Operator::I64Const { .. }
+            | Operator::Br { .. }
     )
 }
 
@@ -80,6 +84,7 @@ fn wrap_body(
     let mut writer = Writer {
         code: module[body.range().start..operators.original_position()].to_vec(),
         frames: Vec::new(),
+        stretch_start: None,
     };
     writer.push_frame(result_type(validator), false);
 
@@ -91,7 +96,10 @@ fn wrap_body(
             !innermost.unreachable && innermost.height == validator.operand_stack_height() as usize;
         validator.op(start, &operator).ok()?;
 
-        if is_between_statements && is_free(&operator) {
+        if is_between_statements {
+            writer.stretch_start.get_or_insert(writer.code.len());
+        }
+        if is_free(&operator) {
             writer.begin_wrapper_if_needed()?;
         }
         writer.write(
@@ -146,6 +154,8 @@ struct Frame {
 struct Writer {
     code: Vec<u8>,
     frames: Vec<Frame>,
+    /// Where a wrapper could still be inserted: before the first statement since the last branch or boundary of a frame.
+    stretch_start: Option<usize>,
 }
 
 impl Writer {
@@ -157,6 +167,7 @@ impl Writer {
     }
 
     fn push_frame(&mut self, result_type: Option<u8>, may_be_skipped: bool) {
+        self.stretch_start = None;
         self.frames.push(Frame {
             level: self.level(),
             result_type,
@@ -168,12 +179,16 @@ impl Writer {
 
     fn begin_wrapper_if_needed(&mut self) -> Option<()> {
         let frame = self.frames.last_mut()?;
-        if frame.may_be_skipped && frame.result_type.is_some() {
-            if frame.wrapper_type_offset.is_some() {
-                self.code.push(END);
-            }
-            self.code.extend([LOOP, EMPTY_TYPE]);
-            frame.wrapper_type_offset = Some(self.code.len() - 1);
+        if let Some(start) = self.stretch_start
+            && frame.may_be_skipped
+            && frame.result_type.is_some()
+        {
+            let inserted: &[u8] = match frame.wrapper_type_offset {
+                Some(_) => &[END, LOOP, EMPTY_TYPE],
+                None => &[LOOP, EMPTY_TYPE],
+            };
+            self.code.splice(start..start, inserted.iter().copied());
+            frame.wrapper_type_offset = Some(start + inserted.len() - 1);
             frame.may_be_skipped = false;
         }
         Some(())
@@ -181,6 +196,7 @@ impl Writer {
 
     /// Ends the wrapper that reaches to the end of its frame or arm, and so yields its results.
     fn end_last_wrapper(&mut self) -> Option<()> {
+        self.stretch_start = None;
         let frame = self.frames.last_mut()?;
         if let Some(offset) = frame.wrapper_type_offset.take() {
             self.code[offset] = frame.result_type?;
@@ -199,6 +215,7 @@ impl Writer {
     }
 
     fn note_branch(&mut self, target: usize) -> Option<()> {
+        self.stretch_start = None;
         let frame = self.frames.last_mut()?;
         frame.outermost_target = frame.outermost_target.min(target);
         frame.may_be_skipped = true;

@@ -65,8 +65,9 @@ impl Generator {
             (13, Some((label, _))) => format!("{values} (br {label})"),
             (14, Some((first, second))) => format!("{values} (br_table {first} {second} {condition})"),
             (15, _) => format!("(if {condition} (then (return (local.get $x))))"),
+            (16, _) => "(global.set $calls (global.get $calls)) (call $count)".to_owned(),
             _ => format!(
-                "(local.set $x (i32.add (i32.mul (local.get $x) (i32.const 31)) (i32.const {})))",
+                "(local.set $x (i32.add (i32.mul (local.get $x) (i32.const 31)) (i32.xor (global.get $calls) (i32.const {}))))",
                 self.random.random::<u16>()
             ),
         }
@@ -75,7 +76,9 @@ impl Generator {
 
 fn module_of(body: &str) -> Vec<u8> {
     let text = format!(
-        r#"(module (func (export "f") (param $x i32) (result i32) (local $rounds i32)
+        r#"(module (global $calls (mut i32) (i32.const 0))
+        (func $count (global.set $calls (i32.add (global.get $calls) (i32.const 1))))
+        (func (export "f") (param $x i32) (result i32) (local $rounds i32)
             (local.set $rounds (i32.const 50)) {body}))"#
     );
     wat::parse_str(text).unwrap()
@@ -142,12 +145,19 @@ fn code_that_is_skipped_takes_no_fuel() {
         "(if (local.get $x) (then (return (local.get $x)))) SKIPPED",
         "(drop (block (result i32) (drop (br_if 0 (local.get $x) (local.get $x))) SKIPPED (local.get $x)))",
     ];
-    for way in ways_to_skip {
+    let statements = [
+        "(local.set $x (i32.mul (local.get $x) (local.get $x)))",
+        "(call $count)",
+    ];
+    for (way, statement) in ways_to_skip
+        .iter()
+        .flat_map(|way| statements.map(|statement| (way, statement)))
+    {
         let fuel = |count: usize| {
-            let skipped = "(local.set $x (i32.mul (local.get $x) (local.get $x)))".repeat(count);
+            let skipped = statement.repeat(count) + "(local.set $x (i32.const 1))";
             let module = module_of(&(way.replace("SKIPPED", &skipped) + "(local.get $x)"));
             run(&new_engine(), &with_wrappers(&module).unwrap(), 1).1
         };
-        assert_eq!(fuel(1), fuel(500), "{way}");
+        assert_eq!(fuel(1), fuel(500), "{way}: {statement}");
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
 
 /// An endless loop of instructions that cost fuel but hardly any time.
 pub(crate) fn endless_loop() -> String {
-    format!("(loop {} (br 0))", "(drop (i64.const 0))".repeat(200))
+    format!("(loop {} (br 0))", "(drop (f32.const 0))".repeat(200))
 }
 
 /// An endless loop whose fuel lasts for minutes, because its branch moves a thousand values for one unit.
