@@ -75,7 +75,7 @@ jobs:
           create-args: mdbook=0.5
           init-shell: none
       - run: micromamba run --name site docs/site/build.py target/site
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: target/site
 
@@ -89,7 +89,7 @@ jobs:
       pages: write
       id-token: write
     steps:
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@v5
 
   publish:
     needs: build
