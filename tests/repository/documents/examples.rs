@@ -6,7 +6,9 @@ use super::{files, has_extension, links, read};
 fn runs(script: &str, file: &str) -> bool {
     let mut commands = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     commands.any(|line| {
-        let mut words = line.split([' ', ';']).skip_while(|word| *word != "run");
+        let mut words = line
+            .split([' ', ';'])
+            .skip_while(|word| !["run", "experiment"].contains(word));
         words.any(|word| word == file)
     })
 }
@@ -31,6 +33,7 @@ fn every_example_is_listed_and_run() {
             None if let Some(file) = name.strip_prefix("containers/") => ("tests/nodes/run", file),
             None if name.starts_with("apps/") => ("tests/apps/run", name),
             None if name.starts_with("logins/") => ("tests/logins/run", name),
+            None if name.starts_with("functions/") => (".ci/stages/handlers", path.as_str()),
             None => ("tests/service/run", name),
         };
         assert!(runs(&read(script), file), "{script} does not run {path}");
