@@ -37,6 +37,7 @@ topics=(
   'disk 1 tests/service/crash-states --cost "$TALLY"'
   'read-back 3 tests/zoo/read_back.py "$TALLY" --writes 30000 300000'
   'rehearsal 1 tests/benchmarks/rehearsal.py "$TALLY" 3'
+  'logs 2 tests/benchmarks/logs.py "$TALLY"'
   'functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'
   'http-functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions --http'
   'handlers 5 TALLY_INTERPRETERS=$(platform/interpreters/build target/interpreters) tests/benchmarks/handlers.py "$TALLY"'
