@@ -98,25 +98,30 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         else {
             continue;
         };
-        let name = unavailable.name();
-        let (message, help) = match subject {
-            Subject::Service if unavailable.is_available_for(Subject::Workload) => (
-                format!("`{name}` is only measured for Tally's platform and for workloads on Kubernetes"),
-                "Tally cannot see how a plain service scales: name its `workload` in [target], or remove this",
-            ),
-            Subject::Workload if name == "set_seconds" => (
-                format!("`{name}` is only measured for Tally's platform"),
-                "a workload has pods: write `pod_seconds`",
-            ),
-            _ => (
-                format!("`{name}` is only measured for Tally's platform"),
-                "a service has latency, success_rate, answer_gap, lost, wrong, duplicated, failed, refused, timeout",
-            ),
-        };
+        let (message, help) = describe_unavailable(unavailable, subject);
         diagnostics
             .at(place, "F0210", message)
             .label("no data")
             .help(help);
+    }
+}
+
+/// The message and the help for a metric that is not measured for this subject.
+fn describe_unavailable(unavailable: Metric, subject: Subject) -> (String, &'static str) {
+    let name = unavailable.name();
+    match subject {
+        Subject::Service if unavailable.is_available_for(Subject::Workload) => (
+            format!("`{name}` is only measured for Tally's platform and for workloads on Kubernetes"),
+            "Tally cannot see how a plain service scales: name its `workload` in [target], or remove this",
+        ),
+        Subject::Workload if name == "set_seconds" => (
+            format!("`{name}` is only measured for Tally's platform"),
+            "a workload has pods: write `pod_seconds`",
+        ),
+        _ => (
+            format!("`{name}` is only measured for Tally's platform"),
+            "a service has latency, success_rate, answer_gap, lost, wrong, duplicated, failed, refused, timeout",
+        ),
     }
 }
 

@@ -571,7 +571,7 @@ fn a_service_that_serves_nothing_any_more_has_an_outage_without_any_fault() {
     for (until, lapses) in [(10_000, vec![Some(Lapse::Proven)]), (9_000, vec![])] {
         let outages = recorded(&load(0, 50, failing(2_000..until))).outages(&[]);
         assert_eq!(
-            Vec::from_iter(outages.iter().map(|outage| outage.row.lapse)),
+            outages.iter().map(|outage| outage.row.lapse).collect::<Vec<_>>(),
             lapses
         );
     }
