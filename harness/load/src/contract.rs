@@ -26,7 +26,7 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
     Contract {
         loads: contracts(experiment, service),
         nodes: service.routed_nodes(),
-        servers: Vec::from_iter(service.targets().iter().map(|node| node.name.clone())),
+        servers: service.targets().iter().map(|node| node.name.clone()).collect(),
         initial: initial_state(service),
         has_coverage: true,
         measure_end: Some(plan.measure_end()),

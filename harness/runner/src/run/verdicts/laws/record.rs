@@ -157,7 +157,7 @@ impl Case {
                 target: match (number < self.faults.len(), self.nodes) {
                     (false, _) => "sidecar".to_owned(),
                     (true, 1) => "shop".to_owned(),
-                    (true, _) => Vec::from_iter(nodes).join(", "),
+                    (true, _) => nodes.collect::<Vec<_>>().join(", "),
                 },
                 requested: Some(start),
                 effective: seen(start).filter(|_| self.have_faults_struck),
