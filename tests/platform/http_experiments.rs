@@ -139,3 +139,84 @@ fn an_http_load_that_cannot_run_leaves_no_run() {
         assert!(!sandbox.path("runs/web").exists());
     }
 }
+
+/// `cart.wasm` fails on a request with a body.
+const CARTS: &str = r#"
+version = 1
+name = "web"
+phases = { warmup = "3s", measure = "6s", drain = "60s" }
+
+[platform]
+protocol = "pbft"
+pools = "shared"
+max = 1
+functions.cart = { path = "cart.wasm", http = true }
+
+[[load]]
+name = "carts"
+rate = "4/s"
+request = "POST /fn/cart"
+headers = { authorization = "Bearer t0ken-of-ann" }
+data = "carts.jsonl"
+body = "{{ row.body }}"
+"#;
+
+/// The requests with the numbers in `failing` have a body.
+fn with_carts(text: &str, failing: std::ops::Range<u32>) -> Sandbox {
+    let sandbox = with_file(text);
+    let row = |n| {
+        format!(
+            "{{\"body\":\"{}\"}}\n",
+            if failing.contains(&n) {
+                "cart.py:3 t0ken-of-ann"
+            } else {
+                ""
+            }
+        )
+    };
+    sandbox.write("carts.jsonl", &(0..60).map(row).collect::<String>());
+    let body = "(local $length i32)
+        (if (local.tee $length (call $read))
+            (then (call $write (i32.const 2) (local.get $length)) (call $exit (i32.const 1))))
+        (call $write (i32.const 1) (i32.const 13))";
+    std::fs::write(sandbox.path("cart.wasm"), guest(r"Status: 200\n\n", body)).unwrap();
+    sandbox
+}
+
+#[test]
+fn no_fault_excuses_the_failures_of_a_function_itself() {
+    const LIAR: &str =
+        "[[fault]]\nname = 'liar'\nkind = 'corrupt'\nrole = 'follower'\nat = '1s'\nfor = '3s'\n";
+    let _turn = turn();
+    for (check, finding) in [
+        ("check = 'status == 200'\n", "4 failed a check"),
+        ("", "4 error(s) of the function itself"),
+    ] {
+        let sandbox = with_carts(&format!("{CARTS}{check}{LIAR}"), 19..23);
+        let failed = sandbox.tally(&["run", "web.toml"]).expect(1);
+        let words = failed.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains(finding), "{}", failed.out);
+        assert!(words.contains("first on request 19: cart.py:3"), "{}", failed.out);
+        assert!(!words.contains("t0ken"), "{}", failed.out);
+        assert!(!words.contains("failed 4 of 4 requests"), "{}", failed.out);
+    }
+}
+
+#[test]
+fn a_function_that_always_fails_passes_only_if_that_is_expected() {
+    const EXPECTATION: &str = "[[expect]]\nthat = 'lost == 0 && wrong == 0'\n";
+    let _turn = turn();
+    let file = CARTS
+        .replace("pbft", "none")
+        .replace(r#"warmup = "3s", measure = "6s""#, r#"measure = "2s""#);
+    let untested = with_carts(&format!("{file}{EXPECTATION}"), 0..60);
+    untested.tally(&["run", "web.toml"]).expect(3);
+    assert!(
+        findings(&untested)
+            .to_string()
+            .contains("no request to the function `cart` succeeded")
+    );
+
+    let expected = with_carts(&format!("{file}check = 'status == 502'\n{EXPECTATION}"), 0..60);
+    expected.tally(&["run", "web.toml"]).expect_of_run(0);
+}

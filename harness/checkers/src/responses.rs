@@ -151,11 +151,11 @@ impl Responses {
 
         let has_error_status = done.cause == Some(Cause::Status);
         let failed_check = done.failed_check.is_some();
-        // Whether the failed check counts against the service. An error status does so only outside the faults.
+        // Whether the failed check counts against the service. An error status does so only if no fault can explain it.
         let is_unmet = failed_check
             && match done.outcome {
                 Outcome::Ok => false,
-                _ if has_error_status => self.is_outside_faults(op, done),
+                _ if has_error_status => done.is_deterministic || self.is_outside_faults(op, done),
                 Outcome::Fail => done.too_slow,
                 Outcome::Unknown => true,
             };

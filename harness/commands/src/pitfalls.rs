@@ -5,6 +5,9 @@ use tally_output::Output;
 
 pub(crate) fn point_out(experiment: &Experiment, output: &Output) {
     crate::habits::warn_of_placeholders(experiment, output);
+    for pitfall in tally_runner::registry().format.plugin_pitfalls(experiment) {
+        output.note_once(&format!("warning: {pitfall}"));
+    }
     if let Some(service) = experiment.service() {
         note_removed_headers(service, output);
     }

@@ -84,6 +84,12 @@ impl Format {
         self.with_faults(plugin.fault_kinds())
     }
 
+    /// See [`Plugin::pitfalls`].
+    pub fn plugin_pitfalls(&self, experiment: &Experiment) -> Vec<String> {
+        self.plugin
+            .map_or_else(Vec::new, |plugin| plugin.pitfalls(experiment))
+    }
+
     /// The metrics that expectations can use, in the order of the manual.
     pub fn metrics(&self) -> Vec<Metric> {
         Metric::all(self.plugin.map_or(&[], |plugin| plugin.metrics()))
@@ -178,6 +184,11 @@ pub trait Plugin: Debug + Sync {
 
     /// The endless requests of one user of a closed-loop load.
     fn user_payloads(&self, load: &ClosedLoad, user: u32) -> Box<dyn Iterator<Item = Payload>>;
+
+    /// Warnings about what is valid in its keys, but may not do what the author expects.
+    fn pitfalls(&self, _experiment: &Experiment) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Describes an experiment on its system.
     fn explain(&self, experiment: &Experiment) -> Explanation;

@@ -218,6 +218,8 @@ pub struct Completion {
     pub samples: Vec<(String, serde_json::Number)>,
     /// It went to another origin than the target, so it shows nothing about the target's availability.
     pub elsewhere: bool,
+    /// The response is no success, and the request alone decides it. So no fault excuses it, and it is no sign of an outage.
+    pub is_deterministic: bool,
 }
 
 impl Completion {
@@ -248,6 +250,7 @@ impl Completion {
             iteration: None,
             samples: Vec::new(),
             elsewhere: false,
+            is_deterministic: false,
         }
     }
 
@@ -255,7 +258,7 @@ impl Completion {
     /// service that rejects a login, a path or a rate is working.
     pub fn outage_cause(&self) -> Option<Cause> {
         // With an output, the error is a regular result of the model's operation, such as a compare-and-set that did not apply.
-        if self.output.is_some() {
+        if self.output.is_some() || self.is_deterministic {
             return None;
         }
         self.cause.filter(|cause| match cause {

@@ -129,6 +129,10 @@ pub(crate) fn completion(
     done.bytes_sent = sent.bytes_sent;
     done.bytes_received = sent.bytes_received;
     done.may_repeat = sent.indeterminate;
+    if let (Some(observer), Some(response)) = (&loads.observer, response) {
+        let is_objected_to = matches!(done.cause, Some(Cause::Status | Cause::Check)) && !done.too_slow;
+        done.is_deterministic = is_objected_to && observer.is_deterministic(response);
+    }
     // A redirect shows that the target is available, whatever follows it.
     done.elsewhere = sent.origin.is_some() && (request.is_foreign || done.outcome != Outcome::Ok);
     // A refusal proves only that the last attempt had no effect; an earlier one may have been applied. The redirects to a

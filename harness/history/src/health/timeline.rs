@@ -214,7 +214,7 @@ impl Timeline {
         // SQLSTATE class 40: the database has rolled back a transaction that conflicted with another.
         let is_abort = op.input.is_some() && matches!(done.code.as_deref(), Some("40001" | "40P01"));
 
-        let fate = if done.observed.is_some() || done.too_slow || is_abort {
+        let fate = if done.observed.is_some() || done.too_slow || done.is_deterministic || is_abort {
             // These may count as failed requests, but the service did process them.
             Fate::Served
         } else if lacks_acknowledgement && is_redirect {

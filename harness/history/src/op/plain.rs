@@ -57,6 +57,7 @@ impl RequestRecord {
                 }),
             ref samples,
             elsewhere: false,
+            is_deterministic: false,
         } = self.done
         else {
             return false;

@@ -82,6 +82,9 @@ struct Stored<'a> {
     /// It went to another origin than the target.
     #[serde(default, skip_serializing_if = "Not::not")]
     elsewhere: bool,
+    /// The request alone decides that it is no success.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    deterministic: bool,
     /// It is an acknowledged write that must be read back.
     #[serde(default, skip_serializing_if = "Not::not")]
     owed: bool,
@@ -235,6 +238,7 @@ impl Serialize for RequestRecord {
             iteration: done.iteration,
             samples: Cow::from(&done.samples),
             elsewhere: done.elsewhere,
+            deterministic: done.is_deterministic,
             owed: done.needs_read_back,
             unmet: done.failed_check.as_ref().map(Cow::from),
             checks: done.checks.clone(),
@@ -312,6 +316,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 iteration: stored.iteration,
                 samples: stored.samples.into_owned(),
                 elsewhere: stored.elsewhere,
+                is_deterministic: stored.deterministic,
                 session_expired: stored.session_expired,
                 observed,
                 transcript: stored.transcript.map(Cow::into_owned),

@@ -83,6 +83,35 @@ pub fn layers_in_use(experiment: &Experiment) -> BTreeSet<Layer> {
     used
 }
 
+/// The expressions that a load lists, and the answers that it states for them.
+pub fn listed_texts(load: &Load) -> Vec<String> {
+    let Shape::Fixed { list } = shape_of(&load.extension) else {
+        return Vec::new();
+    };
+    list.into_iter()
+        .flat_map(|FixedExpression { text, answer }| [Some(text), answer.map(String::from)])
+        .flatten()
+        .collect()
+}
+
+/// Warns of each load whose expressions seem to take a value from the environment. That is valid text, so it is not refused.
+pub(crate) fn placeholder_warnings(experiment: &Experiment) -> Vec<String> {
+    let has_placeholder = |calling: &CallingExpression| {
+        let mut after_braces = calling.text.split("{{").skip(1);
+        after_braces.any(|rest| rest.trim_start().starts_with("env.") && rest.contains("}}"))
+    };
+    let loads = experiment.loads.iter();
+    loads
+        .filter(|load| calling_expressions_of(load).iter().any(has_placeholder))
+        .map(|load| {
+            format!(
+                "`expr` has no placeholders, so the load `{}` sends `{{{{ env.NAME }}}}` as it is written: give the value to the function with `env`",
+                load.name
+            )
+        })
+        .collect()
+}
+
 fn is_declared(experiment: &Experiment, name: &str) -> bool {
     name == ECHO
         || experiment.functions().contains_key(name)

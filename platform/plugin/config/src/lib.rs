@@ -16,7 +16,7 @@ pub use experiment::{FunctionOptions, PlatformExperiment, Variable};
 pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector, drain_on_shared_pool};
 pub use functions::{
     CallingExpression, ECHO, calling_expressions, calls_functions, calls_modules, layers_in_use,
-    on_demand_layers_in_use,
+    listed_texts, on_demand_layers_in_use,
 };
 pub use http::http_layers;
 pub use plan::{MAX_CLOSED_LOOP_REQUESTS, PlatformPlan, user_requests};

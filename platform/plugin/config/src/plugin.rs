@@ -170,6 +170,10 @@ impl Plugin for Platform {
         Box::new(plan::user_requests(load, user))
     }
 
+    fn pitfalls(&self, experiment: &Experiment) -> Vec<String> {
+        functions::placeholder_warnings(experiment)
+    }
+
     fn explain(&self, experiment: &Experiment) -> Explanation {
         explain::explain(experiment)
     }

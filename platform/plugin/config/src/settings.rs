@@ -129,9 +129,9 @@ settings! {
         probe_timeout: Duration = duration_from_ms(10), default "500ms" => [timing.probe_timeout];
         /// How many consecutive failed probes mark a member as faulty.
         probe_misses: u32 = Kind::integer(1, 100), default 2 => [timing.probe_misses];
-        /// How long a worker waits for its replicas.
+        /// How long a worker waits for its replicas. A layer that takes calls of functions has four times as long.
         quorum_timeout: Duration = duration_from_ms(10), default "2s" => [timing.quorum_timeout];
-        /// How long a dispatched task may take.
+        /// How long a dispatched task may take. A layer that takes calls of functions has four times as long.
         task_timeout: Duration = duration_from_ms(10), default "5s" => [timing.task_timeout];
         /// How often the scaling policy is evaluated.
         scale_tick: Duration = duration_from_ms(10), default "100ms" => [timing.scale_tick];

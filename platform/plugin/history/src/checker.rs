@@ -38,6 +38,7 @@
 
 mod audit;
 mod entry;
+mod function_errors;
 mod http;
 mod relation;
 mod sample;
@@ -47,12 +48,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Trial, quoted};
+use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Trial};
 use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
-pub use self::audit::HttpAuditor;
-use self::audit::{AuditResult, MISSING_CERTIFICATE, requires_certificates, verifier};
+pub(crate) use self::audit::Auditor;
+pub use self::audit::{AuditResult, HttpAuditor};
+use self::audit::{MISSING_CERTIFICATE, requires_certificates, verifier};
 use self::entry::{Entry, LaterRead};
 use self::http::HttpCalls;
 pub use self::http::PENDING_STATUS;
@@ -156,6 +158,8 @@ pub(crate) struct PlatformChecker {
     reads: Vec<LaterRead>,
     /// What the history says about the answers in `sample`, by request number.
     sampled: BTreeMap<u64, SampledAnswer>,
+    /// Masked requests that have tasks. Those were audited before the trial ended.
+    masked_answers: u64,
     accepted: u64,
     answered: u64,
     refused: u64,
@@ -207,7 +211,7 @@ impl Checker for PlatformChecker {
         self.reads.sort_unstable();
         let keys = trial.reader.keys()?;
         self.retention = keys.as_ref().map(|keys| keys.config.timing.retention);
-        self.audit_certificates(trial, keys.as_ref(), http_audit.unwrap_or_default(), report);
+        self.audit_certificates(trial, keys.as_ref(), http_audit.unwrap_or_default(), report)?;
         let (entries, reads) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.reads));
         let (events, _) = trial.reader.events()?;
         report.requests += self.cross_check(&entries, &reads, &events);
@@ -264,7 +268,11 @@ impl PlatformChecker {
             sample,
             oracle: trial.reader.oracle()?,
             expected: trial.options.expected.clone(),
-            http: trial.reader.http_functions()?.map(|_| HttpCalls::default()),
+            http: trial
+                .reader
+                .http_functions()?
+                .map(|_| HttpCalls::open(trial))
+                .transpose()?,
             ..Self::default()
         }))
     }
@@ -276,7 +284,12 @@ impl PlatformChecker {
         keys: Option<&TrialKeys>,
         of_http: AuditResult,
         report: &mut CheckReport,
-    ) {
+    ) -> Result<()> {
+        let of_masked = trial.reader.masked_audit()?;
+        if let unaudited @ 1.. = self.masked_answers.saturating_sub(of_masked.answers) {
+            let gap = format!("the tasks of {unaudited} answer(s) with a secret were not audited");
+            report.gaps.others.push(gap);
+        }
         let sample = &mut self.sample;
         if report.gaps.torn_history {
             // The certificates are in another file, which may have lines whose history line was lost in a crash.
@@ -306,6 +319,7 @@ impl PlatformChecker {
         }
         let answers = sample.answers.len() as u64 + of_http.answers;
         audited.merge(of_http);
+        audited.merge(of_masked);
         let audit = Audit {
             answers,
             answers_audited: audited.answers,
@@ -314,6 +328,7 @@ impl PlatformChecker {
             flaws: audited.flaws,
         };
         audit.add_to(report);
+        Ok(())
     }
 
     fn check_request(&mut self, op: &Operation) {
@@ -327,7 +342,10 @@ impl PlatformChecker {
             self.duplicated
                 .note_id(op.n, op.id, || format!("a retry of it got the id {other}"));
         }
-        if self.sample.lines.contains_key(&op.n) {
+        if op.correct.is_some() {
+            self.masked_answers += u64::from(self.sample.answers.binary_search(&op.n).is_ok());
+            self.sample.lines.remove(&op.n);
+        } else if self.sample.lines.contains_key(&op.n) {
             self.sampled.insert(
                 op.n,
                 SampledAnswer {
@@ -337,6 +355,11 @@ impl PlatformChecker {
                 },
             );
         }
+    }
+
+    fn correct_answer(&self, op: &Operation) -> Outcome {
+        let stated = op.correct.clone();
+        stated.unwrap_or_else(|| self.oracle.evaluate(&op.expression))
     }
 
     fn check_answered(&mut self, op: &Operation, outcome: &Outcome) {
@@ -363,8 +386,9 @@ impl PlatformChecker {
             return;
         }
 
-        let correct = self.oracle.evaluate(&op.expression);
-        if *outcome != correct && self.oracle.lacks_answer_to(&op.expression) {
+        let correct = self.correct_answer(op);
+        let is_masked = op.correct.is_some();
+        if *outcome != correct && !is_masked && self.oracle.lacks_answer_to(&op.expression) {
             // Without the correct answer, the audit would report flaws that are not there.
             self.sample.lines.remove(&op.n);
             self.malformed
@@ -382,7 +406,8 @@ impl PlatformChecker {
         } else if let Some(expected) = self
             .expected
             .get(&op.n)
-            .filter(|expected| **expected != outcome.to_string())
+            // The plan's answer was held against the correct one before the load.
+            .filter(|expected| !is_masked && **expected != outcome.to_string())
         {
             self.wrong.note_id(op.n, op.id, || {
                 format!(
@@ -421,10 +446,15 @@ impl PlatformChecker {
             self.refused += u64::from(op.sent.is_some());
         } else {
             self.unknown += 1;
-            self.strays
-                .record_unknown_request(&self.oracle.evaluate(&op.expression));
+            let correct = self.correct_answer(op);
+            self.strays.record_unknown_request(&correct);
         }
     }
+}
+
+/// The beginning of a long text. It is masked first, because a secret that was cut is no longer recognised.
+fn quoted(text: &str) -> String {
+    tally_checkers::quoted(&tally_secrets::mask(text))
 }
 
 /// The beginning of a long outcome.

@@ -8,6 +8,7 @@ use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
 use tally_model::Observation;
 use tally_model::function::Versions;
 
+use crate::checker::AuditResult;
 use crate::hpa::HpaLine;
 use crate::http_call::HttpCall;
 use crate::oracle::Oracle;
@@ -18,6 +19,7 @@ pub(crate) const EVENTS: &str = "events.jsonl";
 const SIMULATION: &str = "simulation.json";
 const KEYS: &str = "keys.json";
 const CALLS: &str = "calls.json";
+const MASKED_AUDIT: &str = "masked-audit.json";
 const HTTP_FUNCTIONS: &str = "http-functions.json";
 const HPA: &str = "hpa.jsonl";
 const KIND: &str = "kind.json";
@@ -46,8 +48,10 @@ pub trait PlatformWriter {
     fn event(&mut self, event: &Observation) -> Result<()>;
     /// Replaces `keys.json`. Call it whenever a set record is new, so that the certificates can be verified even after a crash.
     fn keys(&self, keys: &TrialKeys) -> Result<()>;
-    /// Writes `calls.json`.
+    /// Writes `calls.json`, without the expressions that involve a secret.
     fn oracle(&self, oracle: &Oracle) -> Result<()>;
+    /// Writes `masked-audit.json`: the result of [`AnswerMasker::audit`](crate::AnswerMasker::audit).
+    fn masked_audit(&self, audit: &AuditResult) -> Result<()>;
     /// Records the inputs and decisions of live autoscalers.
     fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()>;
     /// Writes `kind.json`.
@@ -98,7 +102,11 @@ impl PlatformWriter for TrialWriter {
     }
 
     fn oracle(&self, oracle: &Oracle) -> Result<()> {
-        self.document(CALLS, oracle)
+        self.document(CALLS, &oracle.without_secrets())
+    }
+
+    fn masked_audit(&self, audit: &AuditResult) -> Result<()> {
+        self.document(MASKED_AUDIT, audit)
     }
 
     fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()> {
@@ -125,6 +133,8 @@ pub trait PlatformReader {
     fn keys(&self) -> Result<Option<TrialKeys>>;
     /// `calls.json`.
     fn oracle(&self) -> Result<Oracle>;
+    /// `masked-audit.json`.
+    fn masked_audit(&self) -> Result<AuditResult>;
     /// `http-functions.json`; none unless the trial has an HTTP load.
     fn http_functions(&self) -> Result<Option<Versions>>;
     /// The inputs and decisions of live autoscalers.
@@ -150,6 +160,10 @@ impl PlatformReader for TrialReader {
 
     fn oracle(&self) -> Result<Oracle> {
         Ok(self.document(CALLS)?.unwrap_or_default())
+    }
+
+    fn masked_audit(&self) -> Result<AuditResult> {
+        Ok(self.document(MASKED_AUDIT)?.unwrap_or_default())
     }
 
     fn http_functions(&self) -> Result<Option<Versions>> {

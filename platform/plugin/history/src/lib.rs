@@ -7,6 +7,7 @@
 //!   events.jsonl             the platform's observations, shifted to the start of the trial
 //!   keys.json                TrialKeys
 //!   calls.json               Oracle, in a trial that calls functions
+//!   masked-audit.json        AuditResult of the answers that contain a secret, if there are any
 //!   http-functions.json      the versions of the functions, in a trial with an HTTP load
 //!   hpa.jsonl                HpaLine, in a trial with live autoscalers
 //!   kind.json                KindConditions, in a trial on kind
@@ -20,6 +21,7 @@ mod fault;
 mod files;
 mod hpa;
 mod http_call;
+mod masking;
 mod measurements;
 pub mod metric;
 mod oracle;
@@ -29,11 +31,12 @@ pub mod reference;
 mod scaling;
 mod tasks;
 
-pub use checker::{Audit, HttpAuditor, PENDING_STATUS};
+pub use checker::{Audit, AuditResult, HttpAuditor, PENDING_STATUS};
 pub use fault::PlatformFault;
 pub use files::{KindConditions, PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};
 pub use http_call::{CertificateCheck, Comparison, Found, HttpCall, Obstacle};
+pub use masking::AnswerMasker;
 pub use measurements::{PlatformHistory, layers, view_changes};
 pub use oracle::Oracle;
 pub use reaction::{ScaleUp, Stage, scale_ups};

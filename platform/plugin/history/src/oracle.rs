@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tally_expression::{Dag, Frontier};
 use tally_model::{Failure, Job, Outcome, RequestId, TaskId};
 
+use crate::masking::{has_secret, outcome_has_secret};
 use crate::reference::{self, Reference, ReferenceTask};
 
 /// Gives the correct answer to an expression: from the reference evaluator or, if it calls functions, from a stored
@@ -77,6 +78,25 @@ impl Oracle {
     pub(crate) fn lacks_answer_to(&self, text: &str) -> bool {
         !self.expressions.contains_key(text)
             && tally_expression::parse_with_calls(text).is_ok_and(|parsed| parsed.calls().next().is_some())
+    }
+
+    /// Whether masking would change this expression, or its entry in the table.
+    pub(crate) fn involves_secret(&self, text: &str) -> bool {
+        let has_secret_outcome = |known: &Reference| {
+            let of_tasks = known
+                .tasks
+                .iter()
+                .flat_map(|task| [&task.left, &task.right, &task.outcome]);
+            of_tasks.chain([&known.outcome]).any(outcome_has_secret)
+        };
+        has_secret(text) || self.expressions.get(text).is_some_and(has_secret_outcome)
+    }
+
+    /// The table as it is stored. The requests of the other expressions [state their correct answer](crate::AnswerMasker).
+    pub(crate) fn without_secrets(&self) -> Self {
+        let mut stored = self.clone();
+        stored.expressions.retain(|text, _| !self.involves_secret(text));
+        stored
     }
 
     /// The correct answer.

@@ -119,6 +119,9 @@ pub struct Operation {
     /// in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needed_drain: Option<u64>,
+    /// The correct answer, if the request was [masked](crate::AnswerMasker), so that it no longer follows from `expression`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub correct: Option<Outcome>,
 }
 
 impl Operation {
@@ -144,6 +147,7 @@ impl Operation {
             reason: None,
             overdue: false,
             needed_drain: None,
+            correct: None,
         }
     }
 }

@@ -6,8 +6,8 @@
 mod audit;
 mod receipts;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tally_agents::Data;
@@ -17,7 +17,7 @@ use tally_history::FaultRecord;
 use tally_load::{ServiceClient, scope};
 use tally_model::Instant;
 use tally_platform_config::{PlatformExperiment as _, http_layers};
-use tally_platform_history::{Found, PlatformWriter as _, TrialKeys};
+use tally_platform_history::{Found, PlatformWriter as _};
 use tally_trial::{Figures, LaneReport, Load, Trial, TrialError, TrialStart};
 
 use self::audit::Audit;
@@ -63,8 +63,8 @@ pub(crate) struct HttpLoad<'a> {
     requests: Box<dyn Load + 'a>,
     expressions: PlatformLoad<'a>,
     receipts: &'a Receipts,
-    /// Fetches the keys of all sets so far.
-    current_keys: Box<dyn Fn() -> TrialKeys + Sync + 'a>,
+    /// Describes the first call that failed in the audit, with its log.
+    first_failure: OnceLock<String>,
 }
 
 impl<'a> HttpLoad<'a> {
@@ -72,7 +72,7 @@ impl<'a> HttpLoad<'a> {
         http: &'a HttpClient<'a>,
         world: &'a dyn World,
         functions: &'a Functions,
-        current_keys: impl Fn() -> TrialKeys + Sync + 'a,
+        expressions: PlatformLoad<'a>,
     ) -> Result<Self, TrialError> {
         let trial = http.client.trial;
         trial
@@ -83,9 +83,9 @@ impl<'a> HttpLoad<'a> {
             world,
             functions,
             requests: http.client.load()?,
-            expressions: PlatformLoad::new(trial, world)?,
+            expressions,
             receipts: &http.receipts,
-            current_keys: Box::new(current_keys),
+            first_failure: OnceLock::new(),
         })
     }
 
@@ -109,7 +109,10 @@ impl<'a> HttpLoad<'a> {
         };
         let deadline = self.expressions.drain_deadline(Instant::from_nanos(trial.now()));
         let wait_end = audit.await_pending(&receipts, deadline);
-        let audited = audit.examine_all(&receipts, &(self.current_keys)(), wait_end);
+        let audited = audit.examine_all(&receipts, &(self.expressions.current_keys)(), wait_end);
+        if let Some(failure) = audit.describe_first_failure(&receipts, &audited) {
+            self.first_failure.get_or_init(|| failure);
+        }
 
         let mut requests = Vec::with_capacity(receipts.len());
         for (receipt, audited) in receipts.iter().zip(audited) {
@@ -244,6 +247,15 @@ impl Load for HttpLoad<'_> {
     }
 
     fn warnings(&self) -> Vec<(String, String)> {
-        [self.requests.warnings(), self.expressions.warnings()].concat()
+        let failure = self.first_failure.get().map(|failure| {
+            let remedy = "the log is from Tally's own run of the function on that request";
+            (failure.clone(), remedy.to_owned())
+        });
+        [
+            Vec::from_iter(failure),
+            self.requests.warnings(),
+            self.expressions.warnings(),
+        ]
+        .concat()
     }
 }

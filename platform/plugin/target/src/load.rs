@@ -15,7 +15,7 @@ use tally_core::Context as _;
 use tally_history::FaultRecord;
 use tally_model::{Layer, Operation};
 use tally_platform_config::{PlatformExperiment, calls_functions, on_demand_layers_in_use};
-use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::{AnswerMasker, Oracle, PlatformWriter as _, TrialKeys};
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
 use crate::drain_deadline::{DrainDeadline, DrainEnd};
@@ -45,10 +45,17 @@ pub(crate) struct PlatformLoad<'a> {
     has_calls: bool,
     /// The answer stream, from `connect` until `listen` takes it. `None` if agents receive the answers.
     subscription: Mutex<Option<Subscription>>,
+    /// Fetches the keys of all sets so far.
+    pub(crate) current_keys: Box<dyn Fn() -> TrialKeys + Sync + 'a>,
 }
 
 impl<'a> PlatformLoad<'a> {
-    pub(crate) fn new(trial: &'a Trial<'a>, world: &'a dyn World) -> Result<Self, TrialError> {
+    pub(crate) fn new(
+        trial: &'a Trial<'a>,
+        world: &'a dyn World,
+        oracle: &Oracle,
+        current_keys: impl Fn() -> TrialKeys + Sync + 'a,
+    ) -> Result<Self, TrialError> {
         let address = Address {
             target: world.http(),
             tag: trial.tag(),
@@ -58,8 +65,11 @@ impl<'a> PlatformLoad<'a> {
         let driver = LoadDriver::new(trial.plan, address, Share::ALL).map_err(LoadError::from)?;
         let has_faults = !trial.plan.faults.is_empty();
         let impact = has_faults.then(|| fault::Impact::new(trial.experiment.promises(trial.plan)));
+        let writer = trial.writer()?;
+        let masker = AnswerMasker::new(oracle, &writer.directory());
         Ok(Self {
-            recorder: Recorder::new(trial.writer()?.clone(), driver.lookup(), impact),
+            recorder: Recorder::new(writer.clone(), driver.lookup(), impact).with_masker(masker),
+            current_keys: Box::new(current_keys),
             trial,
             world,
             driver,
@@ -124,6 +134,11 @@ impl<'a> PlatformLoad<'a> {
             trial.write(|writer| writer.autoscalers(&autoscalers));
         }
         self.recorder.finish();
+        if let Some(masker) = self.recorder.take_masker().filter(AnswerMasker::has_masked_tasks) {
+            trial.status("auditing the answers that contain a secret");
+            let audit = masker.audit(&(self.current_keys)());
+            trial.write(|writer| writer.masked_audit(&audit?));
+        }
     }
 
     fn record(&self, event: Event) {

@@ -6,13 +6,15 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use tally_config::Experiment;
 use tally_model::function::{Variables, Version};
-use tally_platform_config::{PlatformExperiment as _, Variable};
+use tally_platform_config::{PlatformExperiment as _, Variable, listed_texts};
 use tally_request::{Name, Scope};
 use tally_secrets::{Secret, looks_generated};
 use tally_wasm::{Deployment, Program, Salt, embed_variables, names_handler, read_function, version_of};
 
 /// A shorter value keeps no secret, and masking `1` or `debug` would garble other text.
 const MIN_MASKED_BYTES: usize = 6;
+/// Begins the name of the environment variable that stands for a literal value in the stored experiment.
+const LITERAL_PREFIX: &str = "TALLY_";
 
 /// A function as it is deployed.
 #[derive(Debug)]
@@ -91,8 +93,9 @@ impl Modules {
 /// Checks the paths of an experiment's functions, and compiles those that are modules. It loads no handler.
 ///
 /// # Errors
-/// The first that cannot be a function.
+/// The first that cannot be a function, or an expression that contains a secret.
 pub fn check_function_files(experiment: &Experiment) -> Result<(), String> {
+    refuse_secrets_in_expressions(experiment)?;
     for (name, path) in experiment.functions() {
         std::fs::metadata(path).map_err(|error| describe_problem(name, path, &error))?;
         if !names_handler(path) {
@@ -135,9 +138,8 @@ fn environment_of<'a>(names: impl Iterator<Item = &'a Name>) -> impl Iterator<It
     })
 }
 
-/// Keeps the values of the functions' variables out of all that is stored or shown. Returns the environment variables that
-/// stand for literal values in the stored copy of the experiment.
-pub fn register_variables(experiment: &Experiment) -> Vec<String> {
+/// The values of the functions' variables that must not be stored or shown.
+fn secret_values(experiment: &Experiment) -> Vec<Secret> {
     let mut secrets = Vec::new();
     for function in experiment.functions().keys() {
         for Variable { name, value } in declared_variables(experiment, function) {
@@ -149,7 +151,7 @@ pub fn register_variables(experiment: &Experiment) -> Vec<String> {
             }));
             if template.names().next().is_none() {
                 secrets.push(Secret {
-                    variable: format!("TALLY_{}", name.to_ascii_uppercase()),
+                    variable: format!("{LITERAL_PREFIX}{}", name.to_ascii_uppercase()),
                     value: template.text().to_owned(),
                     typed: true,
                 });
@@ -162,6 +164,38 @@ pub fn register_variables(experiment: &Experiment) -> Vec<String> {
     secrets.retain(|Secret { value, .. }| {
         value.len() >= MIN_MASKED_BYTES && (looks_generated(value) || !other_settings.contains(value))
     });
+    secrets
+}
+
+/// Refuses a load whose `expr` contains the secret value of a variable. The stored experiment would have a placeholder there,
+/// which nothing expands, so the run could not be repeated.
+pub(crate) fn refuse_secrets_in_expressions(experiment: &Experiment) -> Result<(), String> {
+    let secrets = secret_values(experiment);
+    if secrets.is_empty() {
+        return Ok(());
+    }
+    for load in &experiment.loads {
+        let texts = listed_texts(load);
+        let is_contained = |secret: &&Secret| texts.iter().any(|text| text.contains(&secret.value));
+        if let Some(Secret { variable, typed, .. }) = secrets.iter().find(is_contained) {
+            let name = variable
+                .strip_prefix(LITERAL_PREFIX)
+                .filter(|_| *typed)
+                .unwrap_or(variable);
+            return Err(format!(
+                "`expr` of the load `{}` contains the value of the variable `{name}`, which a run must not store; \
+                 let the function read it from its environment, or send it in an HTTP `request`",
+                load.name
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the values of the functions' variables out of all that is stored or shown. Returns the environment variables that
+/// stand for literal values in the stored copy of the experiment.
+pub fn register_variables(experiment: &Experiment) -> Vec<String> {
+    let secrets = secret_values(experiment);
     tally_secrets::register(secrets.iter().cloned());
     let registered = tally_secrets::registered().into_iter();
     registered

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use tally_clients::{SendError, Sent};
 use tally_model::{AnswerMessage, Outcome, RequestId};
 use tally_platform_history::PlatformWriter as _;
-use tally_platform_history::{Operation, Read, RequestOutcome, Sight, Stray};
+use tally_platform_history::{AnswerMasker, Operation, Read, RequestOutcome, Sight, Stray};
 use tally_trial::SharedWriter;
 
 use super::fault::Impact;
@@ -52,6 +52,8 @@ struct RequestTable {
     early_answers: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
     /// Collects the requests for the fault log; `None` in a trial without faults.
     impact: Option<Impact>,
+    /// Masks whatever is written; `None` in a trial without secrets.
+    masker: Option<AnswerMasker>,
     /// A sample of the answered requests, which are read again at the end.
     answered_sample: Reservoir,
     counts: Counts,
@@ -81,12 +83,23 @@ impl Recorder {
             ids: Ids::default(),
             early_answers: HashMap::new(),
             impact,
+            masker: None,
             answered_sample: Reservoir::default(),
             counts: Counts::default(),
         };
         Self {
             table: Mutex::new(table),
         }
+    }
+
+    /// Passes all requests and outcomes through `masker`.
+    pub(crate) fn with_masker(self, masker: Option<AnswerMasker>) -> Self {
+        self.with_table(|table| table.masker = masker);
+        self
+    }
+
+    pub(super) fn take_masker(&self) -> Option<AnswerMasker> {
+        self.with_table(|table| table.masker.take())
     }
 
     fn with_table<T>(&self, act: impl FnOnce(&mut RequestTable) -> T) -> T {
@@ -265,7 +278,7 @@ impl RequestTable {
                 n,
                 at,
                 sight,
-                outcome: Some(message.outcome),
+                outcome: Some(self.masked(message.outcome)),
                 folded,
             };
             self.writer.write(|writer| writer.read(read));
@@ -291,7 +304,7 @@ impl RequestTable {
         early_answers.sort_by_key(|(id, _)| *id);
         for (id, copies) in early_answers {
             for (at, message) in copies {
-                let outcome = message.outcome;
+                let outcome = self.masked(message.outcome);
                 self.writer
                     .write(|writer| writer.stray(Stray { id, at, outcome }));
             }
@@ -308,7 +321,17 @@ impl RequestTable {
         if let Some(impact) = &mut self.impact {
             impact.add(&operation);
         }
+        if let Some(masker) = &mut self.masker {
+            masker.mask_operation(&mut operation);
+        }
         self.writer.write(|writer| writer.operation(operation));
+    }
+
+    fn masked(&self, mut outcome: Outcome) -> Outcome {
+        if let Some(masker) = &self.masker {
+            masker.mask_outcome(&mut outcome);
+        }
+        outcome
     }
 }
 

@@ -177,21 +177,17 @@ impl Deployment for RunningPlatform<'_> {
                 .write(|writer| writer.kind_conditions(conditions));
         }
         let world = self.world.as_ref();
-        let Some(http) = &self.http else {
-            return Ok(Box::new(PlatformLoad::new(self.trial, world)?));
-        };
         let current_keys = || {
             self.sampler
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .current_keys()
         };
-        Ok(Box::new(HttpLoad::new(
-            http,
-            world,
-            &self.functions,
-            current_keys,
-        )?))
+        let expressions = PlatformLoad::new(self.trial, world, &self.oracle, current_keys)?;
+        Ok(match &self.http {
+            Some(http) => Box::new(HttpLoad::new(http, world, &self.functions, expressions)?),
+            None => Box::new(expressions),
+        })
     }
 
     fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use tally_checkers::{Finding, Options, quoted};
+use serde::{Deserialize, Serialize};
+use tally_checkers::{Finding, Options};
 use tally_consensus::{CertificateError, Verifier, hexadecimal};
 use tally_model::{CertifiedTask, Failure, Operation, Outcome, Protocol, RequestId};
 
 use super::entry::Entry;
 use super::sample::Sample;
-use super::{NoteWithId as _, SampledAnswer, quoted_outcome};
+use super::{NoteWithId as _, SampledAnswer, quoted, quoted_outcome};
 use crate::http_call::CertificateCheck;
 use crate::oracle::Oracle;
 use crate::record::{CertificateLine, TrialKeys};
@@ -20,9 +21,9 @@ use crate::reference::{Reference, ReferenceTask, trace};
 /// The finding that a certificate is absent. Stored audits have their findings by name, so it must not change.
 pub(super) const MISSING_CERTIFICATE: &str = "missing";
 
-/// What one thread found.
-#[derive(Debug, Default)]
-pub(super) struct AuditResult {
+/// What the audit of some answers found.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct AuditResult {
     pub(super) answers: u64,
     pub(super) certificates: u64,
     pub(super) uncertified: u64,
@@ -57,16 +58,40 @@ pub(super) fn requires_certificates(keys: Option<&TrialKeys>) -> bool {
 }
 
 /// Audits answers one after another.
-pub(super) struct Auditor<'a> {
+pub(crate) struct Auditor<'a> {
     oracle: &'a Oracle,
     pub(super) verifier: Option<Verifier>,
     pub(super) requires_certificates: bool,
-    pub(super) found: AuditResult,
+    pub(crate) found: AuditResult,
     /// The number and id of the answer being audited.
     current_answer: (u64, Option<RequestId>),
 }
 
-impl Auditor<'_> {
+impl<'a> Auditor<'a> {
+    pub(crate) fn new(oracle: &'a Oracle, keys: Option<&TrialKeys>) -> Self {
+        Self {
+            oracle,
+            verifier: keys.and_then(verifier),
+            requires_certificates: requires_certificates(keys),
+            found: AuditResult::default(),
+            current_answer: (0, None),
+        }
+    }
+
+    /// Audits a request that still has its tasks.
+    pub(crate) fn audit_operation(&mut self, operation: crate::Operation) {
+        let line = CertificateLine {
+            tasks: operation.tasks,
+            ..CertificateLine::default()
+        };
+        let answer = SampledAnswer {
+            expression: operation.expression,
+            id: operation.id,
+            outcome: operation.outcome,
+        };
+        self.audit_answer(operation.n, Some(line), Some(&answer));
+    }
+
     /// Checks the line of one answer against what the history says about it; `line` is none if it cannot be read.
     pub(super) fn audit_answer(
         &mut self,
@@ -329,13 +354,7 @@ pub(super) fn audit(
     let lines: Vec<(&u64, &Vec<u8>)> = sample.lines.iter().collect();
     let chunk_size = lines.len().div_ceil(options.threads.max(1)).max(1);
     let audit_chunk = |part: &[(&u64, &Vec<u8>)]| {
-        let mut auditor = Auditor {
-            oracle,
-            verifier: keys.and_then(verifier),
-            requires_certificates: requires_certificates(keys),
-            found: AuditResult::default(),
-            current_answer: (0, None),
-        };
+        let mut auditor = Auditor::new(oracle, keys);
         for (n, line) in part {
             let line = serde_json::from_slice::<CertificateLine>(line).ok();
             auditor.audit_answer(**n, line, sampled.get(n));

@@ -7,14 +7,16 @@
 //! | overdue | the same, but Tally stopped waiting while other answers were still arriving |
 //! | non-monotonic | the client got a response, and the platform no longer had it within `retention` |
 //!
-//! One response that could not be compared is enough for "cannot tell".
+//! One response that could not be compared is enough for "cannot tell", and so is a function that gave nothing but errors
+//! that no check expects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use tally_checkers::{CheckReport, Finding};
-use tally_history::{Cause, CheckResult, Coverage, Doubt, Metric, RequestRecord};
+use tally_checkers::{CheckReport, Finding, Trial};
+use tally_history::{Cause, CheckResult, Coverage, Doubt, Metric, RequestRecord, Result};
 
 use super::audit::AuditResult;
+use super::function_errors::FunctionErrors;
 use super::{NoteWithId as _, quoted_outcome};
 use crate::http_call::{CertificateCheck, Comparison, Found, HttpCall, Obstacle};
 
@@ -34,6 +36,11 @@ pub(super) struct HttpCalls {
     abandoned: u64,
     /// Requests whose connection broke. Nothing is owed for them.
     broken_off: u64,
+    /// The requests whose error status a check expects, or that found a key absent.
+    expected_errors: BTreeSet<u64>,
+    /// For each function that was compared: whether any of its responses was a success or an expected error.
+    has_served: BTreeMap<String, bool>,
+    function_errors: Option<FunctionErrors>,
     calls_of_successes: u64,
     compared: u64,
     /// Correct answers in place of which the client got an error of the gateway.
@@ -48,9 +55,24 @@ pub(super) struct HttpCalls {
 }
 
 impl HttpCalls {
-    pub(super) fn observe_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
+    pub(super) fn open(trial: &Trial<'_>) -> Result<Self> {
+        Ok(Self {
+            function_errors: Some(FunctionErrors::open(trial)?),
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn observe_request(&mut self, record: &RequestRecord) {
+        let RequestRecord { op, done } = record;
         if done.timing.sent.is_none() || done.elsewhere {
             return;
+        }
+        if let Some(errors) = &mut self.function_errors {
+            errors.observe(record);
+        }
+        let is_expected = done.cause != Some(Cause::Status) || done.observed.is_some();
+        if is_expected && done.status.is_some_and(tally_history::Status::is_error) {
+            self.expected_errors.insert(op.id);
         }
         match (done.status, done.cause) {
             (Some(status), _) => self.successes += u64::from(!status.is_error()),
@@ -94,6 +116,8 @@ impl HttpCalls {
             ..
         } = comparison;
         self.compared += 1;
+        *self.has_served.entry(function.clone()).or_default() |=
+            call.status < 400 || self.expected_errors.contains(&n);
         if outcome != computed {
             let (computed, outcome) = (quoted_outcome(computed), quoted_outcome(outcome));
             self.wrong
@@ -135,6 +159,15 @@ impl HttpCalls {
                 "let the run finish, send only to functions, and send at most a million requests in a trial",
             ));
         }
+        if self.abandoned == 0
+            && let Some((function, _)) = self.has_served.iter().find(|(_, has_served)| !**has_served)
+        {
+            let doubt = Doubt::new(
+                format!("no request to the function `{function}` succeeded"),
+                "check the causes of its errors; if their status is intended, expect it with a `check`",
+            );
+            return Some(doubt.untested());
+        }
         (self.abandoned > 0).then(|| {
             Doubt::new(
                 format!("{} request(s) got no response in time, so they may have been accepted and lost", self.abandoned),
@@ -144,9 +177,12 @@ impl HttpCalls {
     }
 
     /// Adds the findings to `report`, except those of the audit.
-    pub(super) fn finish(self, report: &mut CheckReport) -> (CheckResult, AuditResult) {
-        let is_violated =
-            self.wrong.count + self.lost.count + self.vanished.count > 0 || !self.audit.flaws.is_empty();
+    pub(super) fn finish(mut self, report: &mut CheckReport) -> (CheckResult, AuditResult) {
+        let function_errors = self.function_errors.take().and_then(FunctionErrors::finish);
+        let is_violated = self.wrong.count + self.lost.count + self.vanished.count > 0
+            || !self.audit.flaws.is_empty()
+            || function_errors.is_some();
+        report.anomalies.extend(function_errors);
         let mut coverage = vec![Coverage::required(
             "responses compared with a run of their function",
             self.compared,

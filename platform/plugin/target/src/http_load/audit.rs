@@ -187,6 +187,28 @@ impl Audit<'_> {
         })
     }
 
+    /// Names the first request on which a function failed in Tally's own run, and quotes its log. The call is run once more, so
+    /// that the audit need not keep any logs.
+    pub(super) fn describe_first_failure(&self, receipts: &[Receipt], audited: &[Audited]) -> Option<String> {
+        let has_failed = |audited: &Audited| matches!(&audited.call.found, Found::Answer(comparison) if comparison.computed.value().is_err());
+        let failed = receipts
+            .iter()
+            .zip(audited)
+            .filter(|(_, audited)| has_failed(audited));
+        let (receipt, _) = failed.min_by_key(|(receipt, _)| receipt.n)?;
+        let Ok(Lookup::Answer(_, tasks)) = self.reader().look_up(receipt) else {
+            return None;
+        };
+        let call = Call::of(&tasks.first()?.job)?;
+        let log = self.functions.complete(&call)?.log;
+        Some(format!(
+            "the function `{}` failed, first on request {}: {}",
+            call.name,
+            receipt.n,
+            quote_log(&log, receipt)
+        ))
+    }
+
     fn examine(
         &self,
         receipt: &Receipt,
@@ -236,6 +258,25 @@ impl Audit<'_> {
             was_received,
         }))
     }
+}
+
+/// The log of a call on one line, without secrets and the request's credentials. The engine limits its length.
+fn quote_log(log: &str, receipt: &Receipt) -> String {
+    let credentials = String::from_utf8_lossy(&receipt.credentials);
+    let values = credentials
+        .lines()
+        .filter_map(|line| Some(line.split_once(':')?.1));
+    let words = values
+        .flat_map(|value| value.split([' ', ';', '=']))
+        .map(str::to_owned);
+    let masked = tally_secrets::with_issued(words.collect(), || {
+        tally_secrets::quote(log, usize::MAX).into_owned()
+    });
+    let lines = masked.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines
+        .collect::<Vec<_>>()
+        .join(" | ")
+        .replace(char::is_control, " ")
 }
 
 /// An answer names only the kind of a failure.

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use tally_clients::Exchange;
+use tally_clients::{Exchange, Response};
 use tally_load::ExchangeObserver;
 use tally_model::RequestId;
 
@@ -10,6 +10,8 @@ use tally_model::RequestId;
 const MAX_RECEIPTS: usize = 1_000_000;
 /// What precedes the id in `Tally-Certificate`.
 const CERTIFICATE_PATH_PREFIX: &str = "/v1/expressions/";
+/// The statuses of the errors that the gateway gives for an accepted request, other than that of a failed function.
+const PLATFORM_ERROR_STATUSES: [u16; 4] = [410, 500, 503, 504];
 
 /// What a client got for a request that the gateway accepted. Times are nanoseconds since the trial began.
 #[derive(Debug)]
@@ -60,6 +62,19 @@ fn credential_lines(request: &[u8]) -> Box<[u8]> {
     head.filter(is_credential).flatten().copied().collect()
 }
 
+/// Whether the gateway says that the platform has no response of the function to give. A function may use the same statuses.
+fn is_platform_error(response: &Response) -> bool {
+    let has_gateway_body = |body: &[u8]| {
+        // The response to `HEAD` has no body.
+        body.is_empty()
+            || serde_json::from_slice::<serde_json::Value>(body)
+                .is_ok_and(|json| json["error"]["diagnostics"].is_array())
+    };
+    PLATFORM_ERROR_STATUSES.contains(&response.status())
+        && response.header("content-type") == Some("application/json")
+        && response.dechunked().is_ok_and(|body| has_gateway_body(&body))
+}
+
 /// The receipts of one trial.
 #[derive(Debug, Default)]
 pub(crate) struct Receipts(Mutex<Vec<Receipt>>);
@@ -78,11 +93,42 @@ impl ExchangeObserver for Receipts {
             receipts.extend(receipt);
         }
     }
+
+    /// The response is the function's own. If Tally's run of the function does not give it, the audit reports it as wrong.
+    fn is_deterministic(&self, response: &Response) -> bool {
+        response.header("tally-certificate").is_some() && !is_platform_error(response)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_a_function_decides_is_deterministic() {
+        const CERTIFIED: &str = "Tally-Certificate: /v1/expressions/1?a\r\n";
+        const OF_GATEWAY: &str = r#"{"error":{"code":"a","diagnostics":[],"message":""}}"#;
+        for (status, certificate, body, expected) in [
+            (502, CERTIFIED, OF_GATEWAY, true),
+            (404, CERTIFIED, "", true),
+            (500, CERTIFIED, r#"{"error":"no prices"}"#, true),
+            (500, CERTIFIED, OF_GATEWAY, false),
+            (504, CERTIFIED, OF_GATEWAY, false),
+            (504, CERTIFIED, "", false),
+            (429, "", OF_GATEWAY, false),
+        ] {
+            let text = format!(
+                "HTTP/1.1 {status} X\r\n{certificate}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            );
+            let response = Response::parse(text.as_bytes()).unwrap();
+            assert_eq!(
+                Receipts::default().is_deterministic(&response),
+                expected,
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn credentials_are_taken_from_the_head_alone() {
