@@ -82,6 +82,7 @@ fn main() {
         plain: faults::a_fault_waits_for_a_restart_that_is_due,
         plain: faults::the_end_of_a_memory_fault_leaves_the_limit_of_the_next,
         plain: faults::a_pause_does_not_use_up_the_time_to_become_ready,
+        plain: faults::a_stop_waits_for_the_end_of_a_pause,
         plain: faults::who_does_not_come_back_is_reported,
         plain: starts::a_crash_is_reported_with_its_last_lines,
         plain: starts::a_port_with_another_listener_is_reported_as_taken,

@@ -2,18 +2,30 @@
 
 use std::time::Instant;
 
-use tally_core::{Fault as _, FaultError, Stop, sleep_until};
+use tally_core::{Fault as _, FaultError, HoldKind, Stop, sleep_until};
 use tally_history::Shutdown;
 
 use super::{EFFECT_TIMEOUT, ProgramFault};
-use crate::programs::ShutdownView;
+use crate::programs::{Phase, ShutdownView, View};
 
 impl ProgramFault<'_> {
+    /// Waits for the end of every victim. The grace period of a paused one counts from the end of its pause.
+    fn await_exits(&self, stop: Stop) -> Result<Vec<View>, FaultError> {
+        let limit = stop.grace + EFFECT_TIMEOUT;
+        let has_time_left = |view: View| matches!(view.last_hold, Some((HoldKind::Pause, until)) if Instant::now() < until + limit);
+        loop {
+            let result = self.await_victims("stopped", limit, |before, now| now.kills > before.kills);
+            let mut views = self.victims.iter().map(|victim| self.programs.view(victim.index));
+            let has_crashed = views.clone().any(|view| view.phase == Phase::Ended);
+            if result.is_ok() || has_crashed || !views.any(has_time_left) {
+                return result;
+            }
+        }
+    }
+
     /// Waits until every victim is gone, and returns how each ended.
     pub(super) fn await_shutdown(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
-        let views = self.await_victims("stopped", stop.grace + EFFECT_TIMEOUT, |before, now| {
-            now.kills > before.kills
-        })?;
+        let views = self.await_exits(stop)?;
         let mut evidence = Vec::new();
         for (victim, now) in self.victims.iter().zip(views) {
             let label = &victim.label;
@@ -36,9 +48,13 @@ impl ProgramFault<'_> {
 
             let trial_now = self.injection.cx.now();
             let nanos_since_exit = now.killed_at.map_or(0, |at| at.elapsed().as_nanos() as u64);
+            // A paused victim gets the signal when it resumes.
+            let resumed = now
+                .resumed_at
+                .map_or(0, |at| trial_now.saturating_sub(at.elapsed().as_nanos() as u64));
             self.aftermath.shutdowns.push(Shutdown {
                 node: label.clone(),
-                signalled: self.instructed_at,
+                signalled: self.instructed_at.max(resumed),
                 // Not `signalled + took`: that could be too early, and leave out the last requests.
                 exited: trial_now.saturating_sub(nanos_since_exit),
                 killed,

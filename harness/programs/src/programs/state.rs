@@ -121,6 +121,9 @@ pub(crate) struct View {
     pub(crate) killed_at: Option<Instant>,
     pub(crate) pauses: u32,
     pub(crate) resumes: u32,
+    pub(crate) resumed_at: Option<Instant>,
+    /// How it first exited after an error of its disk, and how often it has.
+    pub(crate) excused_exits: Option<(String, u32)>,
     /// The kind of fault that last paused it or took it down, and when that is due to end.
     pub(crate) last_hold: Option<(HoldKind, Instant)>,
     /// How many limits on its memory were set.
@@ -232,6 +235,7 @@ impl View {
             Event::DiskHealed(hits) => self.disk_hits.push(hits),
             // It counts as killed by the disk fault, because it will be restarted.
             Event::GaveUp(how) => {
+                self.excused_exits.get_or_insert_with(|| (how.clone(), 0)).1 += 1;
                 self.phase = Phase::Killed;
                 self.process = None;
                 self.ended = Some(how);
@@ -256,6 +260,7 @@ impl View {
             }
             Event::Resumed => {
                 self.resumes += 1;
+                self.resumed_at = Some(Instant::now());
                 self.phase = Phase::Running;
             }
             Event::Left(processes) => self.leftover_processes = processes,

@@ -7,7 +7,7 @@ use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::fcntl::{FcntlArg, fcntl};
-use tally_core::{HoldKind, Moment};
+use tally_core::{HoldKind, Moment, Stop};
 use tally_disk::Interference;
 use tally_history::Doubt;
 use tally_history::journal::Kind;
@@ -62,6 +62,9 @@ enum Goal {
 struct Supervisor {
     config: Config,
     goal: Goal,
+    /// A shutdown and its downtime that wait for the end of a pause. A stopped process cannot handle a signal, so its
+    /// grace period begins only then.
+    deferred_stop: Option<(Stop, Duration)>,
     disk: ProgramDisk,
     /// The first way in which the disk or another process has interfered with the program.
     interference: Option<Doubt>,
@@ -103,6 +106,7 @@ pub(super) async fn supervise(
         interference: None,
         has_released_port: false,
         goal: Goal::Run,
+        deferred_stop: None,
         memory_limit: None,
         main_process: None,
         exit: None,
@@ -177,6 +181,7 @@ impl Supervisor {
         self.log.clear_recent();
         self.note_taken_port();
         self.exit = None;
+        self.deferred_stop = None;
         self.disk.before_program_start();
         // `reconcile` reaps the child, and the program's orphans.
         let started = self.tree.command(&self.config.command).and_then(|mut command| {
@@ -293,14 +298,11 @@ impl Supervisor {
                     self.power_off(down);
                 }
             }
-            (Some(Instruction::Stop(stop, millis)), Goal::Run | Goal::Pause { .. }) => {
-                self.log.note(&format!("sending {}", stop.signal.name()));
-                self.disk.set_moment(Some(Moment::Shutdown));
-                self.goal = Goal::Stop(Stopping::begin(
-                    stop,
-                    Duration::from_millis(millis),
-                    self.main_process,
-                ));
+            (Some(Instruction::Stop(stop, millis)), Goal::Run) => {
+                self.begin_stop(stop, Duration::from_millis(millis));
+            }
+            (Some(Instruction::Stop(stop, millis)), Goal::Pause { .. }) => {
+                self.deferred_stop = Some((stop, Duration::from_millis(millis)));
             }
             // A disk fault and a memory limit also await a program that is down.
             (Some(Instruction::Disk(fault, millis)), _) => {
@@ -320,12 +322,33 @@ impl Supervisor {
         }
     }
 
+    fn begin_stop(&mut self, stop: Stop, downtime: Duration) {
+        self.log.note(&format!("sending {}", stop.signal.name()));
+        self.disk.set_moment(Some(Moment::Shutdown));
+        self.goal = Goal::Stop(Stopping::begin(stop, downtime, self.main_process));
+    }
+
+    /// Ends a pause, and begins the shutdown that has waited for it.
+    fn resume(&mut self) {
+        self.goal = Goal::Run;
+        if let Some((stop, downtime)) = self.deferred_stop.take() {
+            self.begin_stop(stop, downtime);
+        }
+        self.tree.signal(Signal::CONT);
+        report(&Event::Resumed);
+    }
+
     /// Ends the fault of this `kind`, and the pause or downtime that it has caused.
     fn heal(&mut self, kind: HoldKind, now: Instant) {
         match kind {
             HoldKind::Memory => self.memory_limit = None,
             HoldKind::Disk => self.disk.end_fault(now),
             HoldKind::PowerLoss => self.disk.cancel_power_loss(),
+            HoldKind::Stop => {
+                if let Some((stop, downtime)) = &mut self.deferred_stop {
+                    (stop.grace, *downtime) = (Duration::ZERO, Duration::ZERO);
+                }
+            }
             _ => {}
         }
         // This only moves deadlines to now; `reconcile` then acts on them.
@@ -397,9 +420,7 @@ impl Supervisor {
             Goal::Pause { until, is_reported }
                 if now >= until && (is_reported || now >= until + KILL_TIMEOUT) =>
             {
-                self.tree.signal(Signal::CONT);
-                self.goal = Goal::Run;
-                report(&Event::Resumed);
+                self.resume();
             }
             Goal::Pause {
                 until,

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use tally_core::{Fault, Injection, Pick, ProcessFault, Selector, Silent};
+use tally_core::{Fault, Injection, Pick, ProcessFault, Selector, Silent, Stop, StopSignal};
 use tally_history::FaultRecord;
 use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
 use tempfile::tempdir;
@@ -396,6 +396,36 @@ pub(crate) fn a_memory_fault_allows_for_a_longer_pause_or_kill() {
         assert_eq!(programs.states()[0].phase, Phase::Running);
         programs.stop().unwrap();
     }
+}
+
+/// The pause outlasts the grace period and the five seconds that an effect may take.
+pub(crate) fn a_stop_waits_for_the_end_of_a_pause() {
+    let folder = tempdir().unwrap();
+    let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
+    let ready = |_: &State| Ok::<(), String>(());
+    let begun = Instant::now();
+    let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
+    let (store, length) = (one("store"), Duration::from_secs(8));
+    let injection = Injection::new("freeze", &store, length, &cx);
+    let mut pause = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
+    pause.set_up().unwrap();
+    pause.inject().unwrap();
+    pause.confirm_effect().unwrap();
+
+    let stop = ProcessFault::Stop(Stop {
+        signal: StopSignal::Term,
+        prefers_own_signal: false,
+        grace: Duration::from_secs(2),
+        rolling: None,
+    });
+    let injection = Injection::new("deploy", &store, SHORT, &cx);
+    let record = injection.run(&mut ProgramFault::new(&programs, stop, injection, &ready));
+    assert_eq!(record.problem, None);
+    let shutdown = &record.aftermath.shutdowns[0];
+    assert!(!shutdown.killed, "{record:?}");
+    assert!(shutdown.signalled >= length.as_nanos() as u64, "{record:?}");
+    pause.recover().unwrap();
+    programs.stop().unwrap();
 }
 
 /// A program that fails to restart after a crash is reported with its output.
