@@ -99,11 +99,12 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
     };
 
     let render = |template| render_word(template, scope, "`driver` of [target]");
+    let working_directory = driver.folder.as_ref().map(render).transpose()?;
     let mut program = Program {
         name: LOG_NAME.to_owned(),
         command: driver.command.iter().map(render).collect::<Result<_, _>>()?,
         environment: vec![(DRIVER_PORT_VARIABLE.to_owned(), port.to_string())],
-        folder: Some(service.folder.join(driver.folder.clone().unwrap_or_default()))
+        folder: Some(service.folder.join(working_directory.unwrap_or_default()))
             .filter(|folder| !folder.as_os_str().is_empty()),
         data: None,
         breakable_disk: false,

@@ -49,7 +49,7 @@ pub struct Program {
     pub environment: Vec<(String, Template)>,
     /// The working directory; that of the experiment file if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub folder: Option<PathBuf>,
+    pub folder: Option<Template>,
     /// Its named ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<Port>,
@@ -89,7 +89,7 @@ pub struct ConfigFile {
 }
 
 impl Program {
-    /// The templates that configure it: its commands, environment and files.
+    /// The templates that configure it: its commands, environment, working directory and files.
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.templates_by_key().map(|(_, template)| template)
     }
@@ -98,6 +98,7 @@ impl Program {
     fn templates_by_key(&self) -> impl Iterator<Item = (&'static str, &Template)> {
         (self.command.iter().map(|template| ("command", template)))
             .chain(self.environment.iter().map(|(_, value)| ("environment", value)))
+            .chain(self.folder.iter().map(|folder| ("working_dir", folder)))
             .chain(self.files.iter().map(|file| ("files", &file.text)))
             .chain(self.init.iter().flatten().map(|template| ("init", template)))
     }
@@ -196,7 +197,7 @@ keys! {
         /// Environment variables for `command`, in addition to Tally's own.
         environment: Vec<(String, Template)> = Kind::Pairs;
         /// The working directory of `command`. Default: the directory of the experiment file.
-        working_dir: Option<PathBuf>, alias "folder";
+        working_dir: Option<Template>, alias "folder";
         /// The user that `command` runs as if Tally runs as root. Otherwise it runs as you.
         user: Option<String>;
         /// Files that are written to `{{ folder }}` before the first start: `files."app.conf" = "port {{ port }}"`.

@@ -68,14 +68,12 @@ fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
                 "service" | "" => "target.working_dir".to_owned(),
                 name => format!("program.{name}.working_dir"),
             };
-            let folder = program.folder.as_ref();
-            (
-                key,
-                folder.map_or_else(
-                    || experiment_folder.clone(),
-                    |folder| experiment_folder.join(folder),
-                ),
-            )
+            let folder = match &program.folder {
+                Some(folder) if begins_with_path(folder.text()) => folder.text().into(),
+                Some(folder) => experiment_folder.join(folder.text()),
+                None => experiment_folder.clone(),
+            };
+            (key, folder)
         });
 
     let files = service
@@ -85,6 +83,12 @@ fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
     paths
         .map(|(key, path)| (key, path.display().to_string()))
         .collect()
+}
+
+/// Whether `template` begins with the data directory or an environment variable, which bring their own root.
+fn begins_with_path(template: &str) -> bool {
+    let name = template.strip_prefix("{{").map(str::trim_start);
+    name.is_some_and(|name| name.starts_with("folder") || name.starts_with("env."))
 }
 
 /// The command that runs the script of a run.

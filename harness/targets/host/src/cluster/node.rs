@@ -51,10 +51,12 @@ impl Node {
         let mut scope = of_program(name, scope, data)?;
         routes.redirect(name, &mut scope.ports);
         let place = |what: &str| format!("{what} of `{}`", spec.group());
-        let folder = spec
-            .folder
-            .as_ref()
-            .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
+        let folder = match &spec.folder {
+            Some(own) => service
+                .folder
+                .join(render_word(own, &scope, &place("`working_dir`"))?),
+            None => service.folder.clone(),
+        };
 
         // `any_environment` is set when an experiment is only validated. The user need not exist then.
         let user = match spec.user.as_deref() {
