@@ -73,6 +73,59 @@ fn a_disk_that_nobody_wrote_to_proves_nothing() {
     }
 }
 
+/// The server syncs a file with each request, and exits by itself at the tenth or at an error.
+#[test]
+fn only_an_error_of_the_disk_excuses_an_exit() {
+    const SERVER: &str = r#"import http.server, os, sys
+log = os.open(sys.argv[1] + "/log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        try:
+            os.write(log, b"x")
+            os.fsync(log)
+        except OSError:
+            os._exit(8)
+        if sys.argv[3] == "disk-slow" and os.fstat(log).st_size == 10:
+            os._exit(9)
+        self.send_response(200)
+        self.end_headers()
+http.server.HTTPServer(("127.0.0.1", int(sys.argv[2])), Handler).serve_forever()
+"#;
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for (kind, delay, is_crash, reported) in [
+        (
+            "disk-slow",
+            "delay = \"5ms\"",
+            true,
+            "ended by itself: exit code 9",
+        ),
+        (
+            "disk-full",
+            "",
+            false,
+            "exited after an error of its disk (exit code 8)",
+        ),
+    ] {
+        let sandbox = Sandbox::new();
+        let server = sandbox.write("server.py", SERVER);
+        // The data directory is also the working directory, which is a template like the command.
+        let text = format!(
+            "version = 1\nname = \"x\"\nphases = {{ warmup = \"0s\", measure = \"4s\", drain = \"2s\" }}\n\
+             [[program]]\nname = \"store\"\nworking_dir = \"{{{{ folder }}}}\"\n\
+             command = [\"python3\", \"{server}\", \".\", \"{{{{ port }}}}\", \"{kind}\"]\n\
+             [[load]]\nname = \"a\"\nrate = \"10/s\"\nrequest = \"GET /\"\n\
+             [[fault]]\nname = \"f\"\nkind = \"{kind}\"\nat = \"200ms\"\nfor = \"2s\"\n{delay}\n"
+        );
+        let done = sandbox.tally(&["run", &sandbox.write("x.toml", &text)]);
+        let words = done.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains(reported), "{}", done.out);
+        assert_eq!(words.contains("FAIL"), is_crash, "{}", done.out);
+    }
+}
+
 /// The program writes a log in its folder, and reads or writes a file behind the second of two links. Confirmed or not,
 /// the outage lasts to the end of the load.
 #[test]

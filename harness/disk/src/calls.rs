@@ -496,7 +496,7 @@ impl Filesystem for Calls {
         let Ok(real) = rustix::fs::fstatvfs(&self.volume.backing) else {
             return reply.error(Errno::EIO);
         };
-        let free_blocks = if self.volume.health.is_full() {
+        let free_blocks = if self.volume.health.report_full() {
             0
         } else {
             real.f_bavail

@@ -55,6 +55,8 @@ struct State {
     fault: Option<DiskFault>,
     /// How many calls the current fault has failed or delayed.
     affected_calls: u64,
+    /// How often any fault has failed a call, or reported that no space is left.
+    errors: u64,
     /// The calls that matched a [`CallError`], failed or not.
     matching_calls: u32,
     power: Power,
@@ -78,6 +80,10 @@ impl Health {
         self.state().affected_calls
     }
 
+    pub(crate) fn errors(&self) -> u64 {
+        self.state().errors
+    }
+
     pub(crate) fn set_power(&self, power: Power) {
         self.state().power = power;
         self.changed.notify_all();
@@ -94,8 +100,12 @@ impl Health {
         }
     }
 
-    pub(crate) fn is_full(&self) -> bool {
-        self.state().fault == Some(DiskFault::Full)
+    /// Answers a program that asks for the free space. To learn that there is none is as good as an error.
+    pub(crate) fn report_full(&self) -> bool {
+        let mut state = self.state();
+        let is_full = state.fault == Some(DiskFault::Full);
+        state.errors += u64::from(is_full);
+        is_full
     }
 
     /// Counts a call, and says how it fails if the fault is aimed at it.
@@ -121,6 +131,7 @@ impl Health {
         }
 
         state.affected_calls += 1;
+        state.errors += 1;
         Some(Refusal {
             error: if selector.is_full { Errno::NOSPC } else { Errno::IO },
             is_short: selector.is_short && state.affected_calls == 1,
@@ -134,6 +145,7 @@ impl Health {
             return Ok(());
         }
         state.affected_calls += 1;
+        state.errors += 1;
         Err(Errno::NOSPC.into())
     }
 
@@ -144,6 +156,7 @@ impl Health {
         match state.fault {
             Some(DiskFault::Fail) => {
                 state.affected_calls += 1;
+                state.errors += 1;
                 Err(Errno::IO.into())
             }
             Some(DiskFault::Slow(delay)) => {

@@ -134,6 +134,11 @@ impl Disk {
         self.volume.health.affected_calls()
     }
 
+    /// How often all faults so far have failed a call, or reported that no space is left. A delay is no error.
+    pub fn errors(&self) -> u64 {
+        self.volume.health.errors()
+    }
+
     /// Makes the disk work again. Returns how many calls were refused or delayed.
     pub fn heal(&self) -> u64 {
         self.volume.health.replace_fault(None)

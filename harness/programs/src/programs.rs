@@ -263,6 +263,26 @@ impl Programs {
             .collect()
     }
 
+    /// A sentence for each instance that exited after an error of its disk, which is no crash.
+    pub fn excused_exits(&self) -> Vec<String> {
+        let views = self.shared.views();
+        let exits = self
+            .instances
+            .iter()
+            .zip(views.iter())
+            .filter_map(|(instance, view)| {
+                let (how, count) = view.excused_exits.as_ref()?;
+                let label = &instance.label;
+                Some(match count {
+                    1 => format!("`{label}` exited after an error of its disk ({how})"),
+                    _ => {
+                        format!("`{label}` exited {count} times after errors of its disk (first with {how})")
+                    }
+                })
+            });
+        exits.collect()
+    }
+
     /// The exits of the drivers that instances host.
     pub fn driver_exits(&self) -> Vec<DriverExits> {
         let mut all = Vec::new();

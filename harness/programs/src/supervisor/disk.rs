@@ -2,7 +2,7 @@
 //! the supervisor.
 //!
 //! A power loss either happens at once, or is *armed*: it waits for its trigger, a certain disk call, and *strikes*
-//! when the program makes that call. This module also decides whether a disk fault explains an exit of the program,
+//! when the program makes that call. This module also decides whether a disk error explains an exit of the program,
 //! which is then restarted instead of being reported as crashed.
 
 use std::path::Path;
@@ -39,9 +39,11 @@ pub(super) struct ProgramDisk {
     fault_ends: Option<Instant>,
     /// How many calls that fault had affected when the program last started.
     hits_before_start: u64,
+    /// The disk's count of errors when that fault began or the program last started, whichever was later.
+    earlier_errors: u64,
     /// Until when an exit of the program is attributed to a disk fault that has ended.
     blamed_until: Option<Instant>,
-    /// The process has met a disk fault, and has not been ready since. It may still be shutting down.
+    /// The process has got a disk error, and has not been ready since. It may still be shutting down.
     is_impaired: bool,
     /// The disk loses power as soon as the program is gone.
     outage_in_progress: Option<Outage>,
@@ -127,6 +129,7 @@ impl ProgramDisk {
         // A fault that directly precedes this one may have a moment left.
         self.end_fault(Instant::now());
         if let Some(disk) = &self.disk {
+            self.earlier_errors = disk.errors();
             disk.inject(fault);
             self.fault_ends = Some(until);
             self.hits_before_start = 0;
@@ -172,8 +175,10 @@ impl ProgramDisk {
         let had_fault = self.fault_ends.take().is_some();
         if had_fault && let Some(disk) = &self.disk {
             let hits = disk.heal();
-            self.blamed_until = (hits > 0).then(|| now + BLAME_WINDOW);
-            self.is_impaired |= hits > 0;
+            if disk.errors() > self.earlier_errors {
+                self.blamed_until = Some(now + BLAME_WINDOW);
+                self.is_impaired = true;
+            }
             report(&Event::DiskHealed(DiskHits {
                 calls: hits,
                 affected_start: (hits > self.hits_before_start).then_some(self.starts),
@@ -181,9 +186,13 @@ impl ProgramDisk {
         }
     }
 
-    /// Whether a disk fault gives a program a reason to exit now.
+    /// Whether an error that the running process has got from its disk gives it a reason to exit now.
     pub(super) fn explains_exit(&self, now: Instant) -> bool {
-        self.fault_ends.is_some()
+        let has_got_error = self
+            .disk
+            .as_ref()
+            .is_some_and(|disk| disk.errors() > self.earlier_errors);
+        (self.fault_ends.is_some() && has_got_error)
             || self.blamed_until.is_some_and(|until| now < until)
             || self.has_just_repeated_error(now)
     }
@@ -195,12 +204,9 @@ impl ProgramDisk {
     }
 
     /// When to start a program again that has just ended; none if its disk gave it no reason to end.
-    pub(super) fn restart_at(&mut self, now: Instant) -> Option<Instant> {
-        let is_blamed = self.blamed_until.take().is_some_and(|until| now < until)
-            || self.is_impaired
-            || self.has_just_repeated_error(now);
+    pub(super) fn restart_at(&self, now: Instant) -> Option<Instant> {
         // During a fault the restart waits for its end; after one it is immediate.
-        self.fault_ends.or(is_blamed.then_some(now))
+        (self.is_impaired || self.explains_exit(now)).then(|| self.fault_ends.unwrap_or(now))
     }
 
     /// Begins a power loss. Returns for how long the program is to be killed now, if at all.
@@ -223,6 +229,9 @@ impl ProgramDisk {
     pub(super) fn before_program_start(&mut self) {
         self.starts += 1;
         self.hits_before_start = self.disk.as_ref().map_or(0, Disk::affected_calls);
+        // The errors that its predecessor got do not excuse the new process.
+        self.earlier_errors = self.disk.as_ref().map_or(0, Disk::errors);
+        self.blamed_until = None;
         self.is_impaired = false;
         // A restart counts as recovery only once the load has begun.
         self.set_moment(match self.starts {

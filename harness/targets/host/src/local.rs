@@ -162,7 +162,16 @@ impl<'a> LocalService<'a> {
     }
 }
 
-/// The fault to name if the service is down at the end: normally the first that took effect and was not healed, or else
+/// The first of `faults` that ended a process, or else that did more than slow something down, or else the first. A
+/// service that stays down leaves all overlapping faults unhealed, also the harmless ones.
+pub(crate) fn most_disruptive<'a>(faults: impl Iterator<Item = &'a FaultRecord>) -> Option<&'a FaultRecord> {
+    faults.min_by_key(|fault| {
+        let kind = fault.recorded_kind();
+        (!kind.ends_process(), kind.is_slowdown())
+    })
+}
+
+/// The fault to name if the service is down at the end: normally one that took effect and was not healed, or else
 /// the last that took effect. `is_single_node` says that the service has one node.
 fn fault_to_blame(faults: &[FaultRecord], is_single_node: bool) -> Option<&FaultRecord> {
     let effective = || faults.iter().filter(|fault| fault.effective.is_some());
@@ -174,8 +183,8 @@ fn fault_to_blame(faults: &[FaultRecord], is_single_node: bool) -> Option<&Fault
         None
     };
     let survived_until = last_healed.map_or(0, |fault| fault.planned);
-    let unhealed = effective().find(|fault| fault.healed.is_none() && fault.planned >= survived_until);
-    let fault = unhealed.or_else(|| effective().next_back())?;
+    let unhealed = effective().filter(|fault| fault.healed.is_none() && fault.planned >= survived_until);
+    let fault = most_disruptive(unhealed).or_else(|| effective().next_back())?;
     // A single node that has failed ever since an earlier fault was broken by that one.
     let is_cause = |earlier: &&FaultRecord| {
         earlier.planned < fault.planned && earlier.recovered.is_none() && !earlier.failing_by_load.is_empty()
@@ -200,6 +209,20 @@ mod tests {
     use tally_history::Effect;
 
     use super::*;
+
+    #[test]
+    fn a_delay_is_not_blamed_for_a_restart_that_fails_under_it() {
+        for kinds in [["slow", "kill"], ["kill", "slow"], ["partition", "kill"]] {
+            let faults = kinds.map(|kind| FaultRecord {
+                effective: Some(Effect {
+                    at: 1,
+                    evidence: String::new(),
+                }),
+                ..FaultRecord::planned(kind, kind, "store", 1, 0)
+            });
+            assert_eq!(fault_to_blame(&faults, true).unwrap().name, "kill");
+        }
+    }
 
     #[test]
     fn a_single_node_was_broken_by_the_first_fault_from_which_it_never_recovered() {

@@ -202,9 +202,11 @@ impl Deployment for RunningPrograms<'_> {
         let crashes = self.cluster.programs.crashed().into_iter().map(|crash| {
             let is_cause = |fault: &&FaultRecord| {
                 let is_victim = fault.targets().any(|victim| victim == crash.program);
-                is_victim && fault.effective.is_some() && fault.healed.is_none()
+                // A slowdown takes no program down, so there is nothing to come back from.
+                let is_slowdown = fault.recorded_kind().is_slowdown();
+                is_victim && !is_slowdown && fault.effective.is_some() && fault.healed.is_none()
             };
-            match faults.iter().find(is_cause) {
+            match crate::local::most_disruptive(faults.iter().filter(is_cause)) {
                 Some(fault) => Crash {
                     has_exited: true,
                     ..stayed_down(&format!("`{}`", crash.program), fault, &crash.to_string())
@@ -238,7 +240,9 @@ impl Deployment for RunningPrograms<'_> {
         let remedy = "exiting is a correct reaction to a failing disk, so it was started again";
         let mut warnings: Vec<_> = exits
             .filter(|exits| exits.on_faulty_disk)
-            .map(|exits| (exits.to_string(), remedy.to_owned()))
+            .map(|exits| exits.to_string())
+            .chain(self.cluster.programs.excused_exits())
+            .map(|exit| (exit, remedy.to_owned()))
             .collect();
         if let Some(address) = self.other_server {
             warnings.push((
