@@ -19,6 +19,7 @@ use tally_history::{
 use crate::checker::{Checker, OpLines, Trial, step};
 use crate::finding::{EXAMPLES, Example, Finding};
 use crate::report::CheckReport;
+use crate::restarts::ShieldedLosses;
 use ledger::{Ledger, Read, Write};
 use uncovered::Uncovered;
 
@@ -390,16 +391,18 @@ impl Durability {
             "let the run finish",
         )];
 
-        let verdicts = ledger
-            .writes_with_reads()
-            .map(|(write, reads)| Verdict::judge(write, &reads, trial, |_, _| {}));
+        let mut shielded = ShieldedLosses::new(trial);
+        let verdicts = ledger.writes_with_reads().map(|(write, reads)| {
+            shielded.add_write(write.acknowledged);
+            Verdict::judge(write, &reads, trial, |_, _| {})
+        });
         let witnessed_writes =
             verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.last_found_at?)));
         coverage.extend(trial.fault_coverage(
             witnessed_writes,
             "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
         ));
-        coverage.extend(crate::restarts::coverage(trial));
+        coverage.extend(crate::restarts::coverage(trial, &shielded));
         let non_atomic_loads = trial.contract.loads.iter().enumerate().filter(|(_, load)| {
             !load.read_backs.is_empty() && load.read_backs.iter().all(|check| !check.atomic)
         });

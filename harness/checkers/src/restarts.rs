@@ -1,17 +1,98 @@
 //! Requires that the faults of a disk have tested what is on it.
 //!
 //! A program that survived a disk fault may serve from memory data that never reached its disk, so its reads prove
-//! durability only after a restart. And a power loss tests only data in the directory that loses power.
+//! durability only after a restart. And a power loss tests only data in the directory that loses power, and
+//! only writes so recent that the program may not have synced them in the background.
 
+use tally_consistency::History;
 use tally_history::{Coverage, CrashTrace, FaultRecord, MISSED_DATA_EXTENSION, RecordedKind};
 
 use crate::checker::Trial;
 
+/// A write is recent for this many milliseconds. Stores that sync in the background commonly do so once a second.
+const RECENT_MILLIS: u64 = 500;
+const RECENT_NANOS: u64 = RECENT_MILLIS * 1_000_000;
+
 /// The situations without which reads say nothing about the disk.
-pub(crate) fn coverage(trial: &Trial<'_>) -> impl Iterator<Item = Coverage> {
-    [restarts(&trial.faults), missed_data(trial)]
+pub(crate) fn coverage(
+    trial: &Trial<'_>,
+    shielded: &ShieldedLosses<'_>,
+) -> impl Iterator<Item = Coverage> + use<> {
+    [restarts(&trial.faults), missed_data(trial), shielded.coverage()]
         .into_iter()
         .flatten()
+}
+
+/// The power losses that came while another fault kept the load from the service, and that no recent write is known to
+/// precede. Each has its time and that other fault.
+#[derive(Debug)]
+pub(crate) struct ShieldedLosses<'a>(Vec<(u64, &'a FaultRecord, &'a FaultRecord)>);
+
+impl<'a> ShieldedLosses<'a> {
+    pub(crate) fn new(trial: &'a Trial<'_>) -> Self {
+        let losses = trial
+            .faults_under_load()
+            .filter(|fault| fault.recorded_kind() == RecordedKind::PowerLoss);
+        let shielded = losses.filter_map(|loss| {
+            let at = loss.effective.as_ref()?.at;
+            let recently = at.saturating_sub(RECENT_NANOS);
+            let shield = trial
+                .faults
+                .iter()
+                .find(|other| keeps_load_away(other, recently))?;
+            Some((at, loss, shield))
+        });
+        Self(shielded.collect())
+    }
+
+    /// Like [`Self::new`], after the acknowledged writes of a model's `history`.
+    pub(crate) fn of_history(trial: &'a Trial<'_>, history: &History) -> Self {
+        let mut shielded = Self::new(trial);
+        for write in history
+            .operations()
+            .iter()
+            .filter(|op| op.is_acknowledged_write())
+        {
+            shielded.add_write(write.end as u64);
+        }
+        shielded
+    }
+
+    /// Drops the power losses that a write with this time of acknowledgement has tested.
+    pub(crate) fn add_write(&mut self, acknowledged: u64) {
+        self.0
+            .retain(|(at, ..)| !(at.saturating_sub(RECENT_NANOS)..=*at).contains(&acknowledged));
+    }
+
+    fn coverage(&self) -> Option<Coverage> {
+        let (_, loss, shield) = self.0.first()?;
+        Some(Coverage::required(
+            format!(
+                "writes acknowledged in the {RECENT_MILLIS} ms before `{}`",
+                loss.name
+            ),
+            0,
+            format!(
+                "`{}` held the load up, so the service had time to sync: move the power loss to a time at which writes succeed",
+                shield.name
+            ),
+        ))
+    }
+}
+
+/// Whether `fault` was causing an outage at the time `at`, in which the program was free to sync. One that is paused or
+/// down, or whose disk is faulty, is not: what it had left unsynced is still at stake.
+fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
+    let kind = fault.recorded_kind();
+    let hinders_syncs = kind.ends_process() || kind.is_disk_fault() || kind == RecordedKind::Pause;
+    let end = fault
+        .end()
+        .unwrap_or(fault.planned.saturating_add(fault.duration));
+    let is_in_effect = fault
+        .effective
+        .as_ref()
+        .is_some_and(|effect| (effect.at..=end).contains(&at));
+    is_in_effect && !hinders_syncs && !fault.had_no_outage()
 }
 
 /// Names a power loss none of whose victims ever took data from its data directory afterwards.

@@ -90,6 +90,47 @@ fn a_fault_before_the_first_acknowledged_write_tested_nothing() {
     assert!(untested.doubts().any(|doubt| doubt.cause.contains("`crash`")));
 }
 
+#[test]
+fn a_power_loss_behind_a_cut_needs_a_recent_write() {
+    let is_doubted = |written_at, other_kind| {
+        let lines = [
+            request(0, written_at, json!({ "owed": true })),
+            json!({ "kept": { "n": 0, "at": 9000 * MILLISECOND } }),
+        ];
+        let load = LoadContract {
+            read_backs: vec![ReadBackContract::default()],
+            ..LoadContract::default()
+        };
+        let fault = |kind, from: u64, to: u64| {
+            let effect = |millis: u64| Effect {
+                at: millis * MILLISECOND,
+                evidence: String::new(),
+            };
+            FaultRecord {
+                effective: Some(effect(from)),
+                healed: Some(effect(to)),
+                ..FaultRecord::planned(
+                    kind,
+                    kind,
+                    "service",
+                    from * MILLISECOND,
+                    (to - from) * MILLISECOND,
+                )
+            }
+        };
+        let faults = vec![fault(other_kind, 1000, 6000), fault("power-loss", 4000, 5000)];
+        let report = checked(&lines, contract_of(load), faults);
+        let mut situations = report.checkers.iter().flat_map(|result| &result.coverage);
+        situations
+            .any(|coverage| coverage.remedy.is_some() && coverage.situation.contains("before `power-loss`"))
+    };
+    assert!(is_doubted(900, "partition"));
+    assert!(!is_doubted(3800, "partition"));
+    // The program could not sync meanwhile.
+    assert!(!is_doubted(900, "pause"));
+    assert!(!is_doubted(900, "disk-fail"));
+}
+
 /// A fault from 100 ms to 200 ms.
 fn crash(recovered: Option<u64>) -> FaultRecord {
     let effect = |at| Effect {

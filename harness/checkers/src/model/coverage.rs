@@ -8,6 +8,7 @@ use tally_history::{Coverage, Doubt, FaultRecord, Window};
 
 use super::recorded::Recorded;
 use crate::checker::Trial;
+use crate::restarts::ShieldedLosses;
 
 const SECOND: i64 = 1_000_000_000;
 /// A fault that takes effect this soon after the first acknowledgement leaves no time to prepare for it.
@@ -24,7 +25,8 @@ pub(super) fn situations(recorded: &Recorded, model_report: &Report, trial: &Tri
         exposure.remedy,
     )];
     coverage.extend(across_faults(recorded, &exposure, trial));
-    coverage.extend(crate::restarts::coverage(trial));
+    let shielded = ShieldedLosses::of_history(trial, &recorded.history);
+    coverage.extend(crate::restarts::coverage(trial, &shielded));
     let contract = trial
         .contract
         .loads

@@ -195,7 +195,8 @@ fn coverage(history: &History, trial: &Trial<'_>) -> Vec<Coverage> {
         retained.len() as u64,
         "raise the rate of the load with `reads`",
     )];
-    coverage.extend(crate::restarts::coverage(trial));
+    let shielded = crate::restarts::ShieldedLosses::of_history(trial, history);
+    coverage.extend(crate::restarts::coverage(trial, &shielded));
     coverage.extend(trial.fault_coverage(
             witnessed_writes,
             "use more keys, or read more often than you write, so that a key is read after the fault before it is overwritten",
