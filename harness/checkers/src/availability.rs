@@ -26,6 +26,7 @@ const DELAY_RESTART: &str =
     "move the restart beyond the deadline, to see whether the service recovers without it";
 const STATE_BUDGET: &str = "check the causes of the errors; more requests before the fault can prove that they are not routine. If they are acceptable, expect a `success_rate` or a longer `time_to_recover`";
 const CHECK_REJECTIONS: &str = "the service rejects the requests as invalid, which may be their own fault: find out why, or expect a `success_rate`";
+const OUTLAST_DEADLINE: &str = "check the causes of the errors; your `success_rate` can judge them if `phases.measure` lasts well beyond the deadline";
 const SEPARATE_FAULTS: &str = "another fault may have prolonged the outage: move the faults apart, or expect a longer `time_to_recover`";
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
@@ -63,6 +64,11 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
             .recovery
             .or(contract.outage_limit)
             .map(Duration::from_nanos),
+        has_error_budget: promises
+            .loads
+            .iter()
+            .map(|load| load.error_budget.is_some())
+            .collect(),
         timeline: Timeline::new(contract.clone(), promises),
         faults,
         last_failures: BTreeMap::new(),
@@ -80,6 +86,8 @@ struct Availability {
     has_promises: bool,
     /// How long the service may take to recover after a fault has ended.
     time_allowed: Option<Duration>,
+    /// By load: whether an expectation limits its errors.
+    has_error_budget: Vec<bool>,
     timeline: Timeline,
     faults: Vec<FaultRecord>,
     /// By load: the due time and the id of the last request that was not served.
@@ -148,6 +156,7 @@ impl Availability {
             _ if outage.has_ended && outage.row.suspects.len() + outage.row.circumstances.len() > 1 => {
                 SEPARATE_FAULTS
             }
+            _ if self.has_error_budget.get(usize::from(load)) == Some(&true) => OUTLAST_DEADLINE,
             _ if self.last_rejections.get(&load) > last_failure => CHECK_REJECTIONS,
             _ => STATE_BUDGET,
         }

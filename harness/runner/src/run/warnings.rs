@@ -74,7 +74,7 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
         warnings.push(warning(
             Reason::BusyMachine,
             format!(
-                "the machine was busy, which may explain the slow responses: {}",
+                "the machine was busy, which may explain the delays: {}",
                 host.describe()
             ),
             if host.contended > 0 && !host.may_include_service {

@@ -113,7 +113,7 @@ impl Case<'_> {
             _ => self.unknown(
                 Reason::NoRecovery,
                 format!(
-                    "{}, but the load ended before the deadline for recovery",
+                    "{}, but this counts requests in the time allowed for recovery",
                     whole_window_result.shown
                 ),
             ),
