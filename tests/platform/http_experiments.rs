@@ -198,7 +198,8 @@ fn no_fault_excuses_the_failures_of_a_function_itself() {
         assert!(words.contains(finding), "{}", failed.out);
         assert!(words.contains("first on request 19: cart.py:3"), "{}", failed.out);
         assert!(!words.contains("t0ken"), "{}", failed.out);
-        assert!(!words.contains("failed 4 of 4 requests"), "{}", failed.out);
+        let outages = &findings(&sandbox)["outages"];
+        assert!(!outages.to_string().contains("failed"), "{outages}");
     }
 }
 

@@ -39,6 +39,8 @@ pub struct Row {
     /// Until the response, or until the client gave up. In a [sample](Self::sample), the bits of its value.
     duration: u64,
     has_response: bool,
+    /// See [`Completion::is_deterministic`](crate::Completion::is_deterministic).
+    is_deterministic: bool,
     pub(crate) end: End,
     /// The service has taken responsibility for it.
     pub accepted: bool,
@@ -66,6 +68,7 @@ impl Row {
             first_byte: since(timing.first_byte, timing.sent),
             duration: since(timing.done.or(timing.gave_up), Some(intended)),
             has_response: timing.done.is_some(),
+            is_deterministic: false,
             end,
             accepted: false,
             retried: false,
@@ -96,6 +99,7 @@ impl Row {
             accepted: done.outcome == Outcome::Ok,
             // Sending again after a race with the close of an idle connection is no retry.
             retried: done.attempts > done.resent.saturating_add(1),
+            is_deterministic: done.is_deterministic,
             class,
             bytes: [done.bytes_sent, done.bytes_received],
             ..Self::new(op.intended, done.timing, end)
@@ -122,7 +126,7 @@ impl Row {
         let flags = u32::from_le_bytes([
             self.end as u8,
             self.accepted.into(),
-            u8::from(self.retried) | u8::from(self.has_response) << 1,
+            u8::from(self.retried) | u8::from(self.has_response) << 1 | u8::from(self.is_deterministic) << 2,
             self.tag,
         ]);
         let pack = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
@@ -163,6 +167,7 @@ impl Row {
             accepted: accepted != 0,
             retried: flag_bits & 1 != 0,
             has_response: flag_bits & 2 != 0,
+            is_deterministic: flag_bits & 4 != 0,
             tag,
             class: (flags_and_class >> 32) as u32,
             bytes: [bytes as u32, (bytes >> 32) as u32],
@@ -188,6 +193,15 @@ impl Row {
         }
         let duration = self.duration()?;
         Some(self.due().saturating_add(duration))
+    }
+
+    /// When its response showed that the service was working: a success, or an error that the request alone decides.
+    pub(crate) fn served_at(&self) -> Option<u64> {
+        if self.is_deterministic {
+            Some(self.due().saturating_add(self.duration()?))
+        } else {
+            self.arrival()
+        }
     }
 
     /// From due to sent.

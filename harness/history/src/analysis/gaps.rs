@@ -10,7 +10,7 @@ use crate::window::Window;
 const PART_COUNT: u64 = 1 << 16;
 
 impl Analysis {
-    /// When successful responses of the chosen classes arrived, ascending: the first and last of each short part of `spans`, and of
+    /// When requests of the chosen classes were served, ascending: the first and last of each short part of `spans`, and of
     /// each stretch outside them.
     pub(super) fn arrivals_around(&self, spans: &[Window], is_chosen_class: &[bool]) -> Vec<u64> {
         let spans = crate::window::merged(spans.iter().copied());
@@ -31,7 +31,7 @@ impl Analysis {
             if !is_chosen {
                 return;
             }
-            let Some(at) = row.arrival() else {
+            let Some(at) = row.served_at() else {
                 return;
             };
             let span_index = spans.partition_point(|span| span.to < at);
