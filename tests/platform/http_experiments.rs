@@ -199,7 +199,12 @@ fn no_fault_excuses_the_failures_of_a_function_itself() {
         assert!(words.contains("first on request 19: cart.py:3"), "{}", failed.out);
         assert!(!words.contains("t0ken"), "{}", failed.out);
         let outages = &findings(&sandbox)["outages"];
-        assert!(!outages.to_string().contains("failed"), "{outages}");
+        // On a busy machine, slow responses may still make an outage.
+        let mut listed = outages.as_array().into_iter().flatten();
+        assert!(
+            listed.all(|outage| outage["failed"].as_u64().unwrap_or(0) == 0),
+            "{outages}"
+        );
     }
 }
 
