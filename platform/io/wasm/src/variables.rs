@@ -17,6 +17,10 @@ const _: () =
     assert!(SECTION_HEADER.len() - 3 + size_of::<Salt>() + MAX_VARIABLE_BYTES == 0x30 + (0x20 << 7));
 /// Shorter values are not masked: they keep no secret, and `1` would garble every number.
 const MIN_MASKED_BYTES: usize = 4;
+/// The same for a part of a value. Shorter ones are mostly ordinary words, such as the keys of JSON.
+const MIN_MASKED_PART_BYTES: usize = 8;
+/// The longest text that is masked as one: a value in which each byte is escaped.
+pub(crate) const MAX_SPELLING_BYTES: usize = 2 * MAX_VARIABLE_BYTES;
 
 /// Inserts the variables into a valid module. Without variables, the module is returned unchanged.
 pub fn embed_variables(module: Vec<u8>, variables: &Variables, salt: &Salt) -> Vec<u8> {
@@ -60,15 +64,43 @@ fn split_section(module: &[u8]) -> Option<(&Salt, &[u8])> {
     Some((salt, rest.get(..MAX_VARIABLE_BYTES)?))
 }
 
+/// How a value can appear in a log: as it is, or quoted as a string of JSON or Python. Its long parts between the characters that
+/// anybody might escape cover other quoting, and single lines of a key.
+fn spellings(value: &str) -> Vec<String> {
+    // A program that trims a value, such as one that was read from a file, has not changed the secret.
+    let value = value.trim();
+    if value.len() < MIN_MASKED_BYTES {
+        return Vec::new();
+    }
+    let escapes = [("\\", r"\\"), ("\n", r"\n"), ("\r", r"\r"), ("\t", r"\t")];
+    let escaped = escapes.iter().fold(value.to_owned(), |text, (plain, escape)| {
+        text.replace(plain, escape)
+    });
+    let mut spellings = vec![
+        value.to_owned(),
+        escaped.replace('"', "\\\""),
+        escaped.replace('\'', r"\'"),
+        escaped,
+    ];
+
+    let parts = value.split(|c: char| !(' '..='~').contains(&c) || matches!(c, '"' | '\'' | '\\'));
+    spellings.extend(
+        parts
+            .filter(|part| part.len() >= MIN_MASKED_PART_BYTES)
+            .map(str::to_owned),
+    );
+    spellings.sort();
+    spellings.dedup();
+    spellings
+}
+
 /// The first `limit` bytes of `text`, with `***` for each value of a variable, also for one that the limit cuts.
 pub(crate) fn mask_values(text: &[u8], limit: usize, variables: &Variables) -> Vec<u8> {
     let kept_len = text.len().min(limit);
     let mut is_secret = vec![false; text.len()];
-    // A program that trims a value, such as one that was read from a file, has not changed the secret.
-    let values = variables.iter().map(|(_, value)| value.trim().as_bytes());
-    for value in values.filter(|value| value.len() >= MIN_MASKED_BYTES) {
-        for start in (0..kept_len).filter(|start| text[*start..].starts_with(value)) {
-            is_secret[start..start + value.len()].fill(true);
+    for spelling in variables.iter().flat_map(|(_, value)| spellings(value)) {
+        for start in (0..kept_len).filter(|start| text[*start..].starts_with(spelling.as_bytes())) {
+            is_secret[start..start + spelling.len()].fill(true);
         }
     }
 
@@ -96,5 +128,21 @@ mod tests {
         }
         assert_eq!(mask_values(b"1 secretry, secret", 100, &variables), b"1 ***, ***");
         assert_eq!(mask_values(b"a secret", 7, &variables), b"a ***");
+    }
+
+    #[test]
+    fn values_are_masked_however_they_are_quoted() {
+        let mut variables = Variables::default();
+        variables.set("A", "a'b\"c\\d\ne").unwrap();
+        variables
+            .set("B", "{\"type\": \"schl\u{fc}ssel-12345\"}")
+            .unwrap();
+        for (logged, masked) in [
+            (r#""a'b\"c\\d\ne""#, r#""***""#),
+            (r#"'a\'b"c\\d\ne'"#, "'***'"),
+            (r"type: schl\u00fcssel-12345", r"type: schl\u00fc***"),
+        ] {
+            assert_eq!(mask_values(logged.as_bytes(), 100, &variables), masked.as_bytes());
+        }
     }
 }

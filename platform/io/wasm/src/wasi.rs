@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tally_expression::Call;
-use tally_model::function::{MAX_OUTPUT_BYTES, MAX_VARIABLE_BYTES, Variables};
+use tally_model::function::{MAX_OUTPUT_BYTES, Variables};
 use tally_model::http::{MAX_BODY_BYTES, MAX_HEAD_BYTES};
 
 use crate::cgi::meta_variables;
 use crate::files::Files;
 use crate::memory::{Memory, OutOfBounds};
+use crate::variables::MAX_SPELLING_BYTES;
 use file_system::{FileSyscall, FileSystem};
 
 /// Where the clocks of a call without an HTTP request start: 2000-01-01 in nanoseconds since 1970. Go refuses a clock that reads 0.
@@ -281,7 +282,7 @@ impl Process {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
             STDOUT => (&mut self.stdout, self.max_stdout_bytes),
-            STDERR => (&mut self.stderr, self.max_stderr_bytes + MAX_VARIABLE_BYTES),
+            STDERR => (&mut self.stderr, self.max_stderr_bytes + MAX_SPELLING_BYTES),
             _ => return Err(BADF),
         };
 
