@@ -44,6 +44,7 @@ const cases = [
   () => describe(Response.redirect("http://example.com/a", 307)),
   () => describe(new Response(new Response("passed on").body)),
   () => describe(new Request("http://example.com/", { method: "post", body: bytes(65) }).clone()),
+  () => new Response("unread").body.cancel().then(() => "cancelled"),
   () => new Response("", { status: 99 }),
   () => new Response("{").json(),
   () => [new URL("../b?x=ü#y", "http://münchen.example:80/a/c").href, btoa("\xff"), atob("YWJj")],

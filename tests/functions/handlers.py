@@ -133,7 +133,19 @@ class BothLanguages:
         self.deploy("\ufeff" + self.failing.replace("\n", "\r\n"))
         self.assertEqual(calc("other"), "fine")
         self.assertRegex(calc("plain", succeeds=False), rf'main\.{self.extension}(:|", line )2\b')
-        self.assertIn(f"main.{self.extension}", self.deploy(self.counter.encode("utf-16"), succeeds=False))
+        self.assertRegex(self.deploy(self.counter.encode("utf-16"), succeeds=False), rf"main\.{self.extension} .*UTF-8")
+
+    def test_small_and_large_numbers_work_in_arithmetic(self):
+        self.deploy(self.number)
+        for text, factor, product in (("-1.5e-7", "100000000", "-15"), ("1.25e21", "1", "1250000000000000000000"), ("0.25", "4", "1")):
+            self.assertEqual(run(TALLY, "calc", f'f("{text}") * {factor}', "--wait", "120"), product)
+
+    def test_a_log_shows_no_variable_however_the_language_quotes_it(self):
+        values = ("--env", 'A={"key": "hunter-one"}', "--env", "B=BEGIN\nhunter-two\nEND", "--env", "C=hun'te\"r\\3")
+        self.deploy(self.leaking, *values)
+        output = calc("a", succeeds=False)
+        self.assertIn("***", output)
+        self.assertNotIn("hun", output)
 
     def test_time_randomness_and_hash_order_are_certified(self):
         self.deploy(self.varying, "--http")
@@ -195,6 +207,8 @@ export default (how) => {
   return "fine";
 };
 """
+    number = "export default Number;"
+    leaking = 'export default () => { console.log(process.env); throw new Error(JSON.stringify(process.env)); };'
     counter = "let calls = 0;\nexport default () => ++calls;\n"
     unloadable = (
         ("export default () => 1;\nlet x = ;", "SyntaxError", "main.js:2"),
@@ -217,6 +231,11 @@ export default (how) => {
     imported = 'import data from "../data.json";\nexport const scale = (number) => number * data.factor;'
     importing = 'export default async (number) => (await import("./parts/scale.js")).scale(number);'
 
+    def test_a_locale_is_refused_rather_than_ignored(self):
+        self.deploy("export default (locale) => (1.5).toLocaleString(locale || undefined);")
+        self.assertEqual(calc(""), "1.5")
+        self.assertIn("no Intl", calc("de", succeeds=False))
+
     def test_web_apis_agree_with_node(self):
         source = (ROOT / "tests/functions/handlers-web.mjs").read_text()
         deploy("web.mjs", source)
@@ -226,6 +245,8 @@ export default (how) => {
 
 class Python(BothLanguages, InNewDirectory):
     extension = "py"
+    number = "handler = float"
+    leaking = "import os\ndef handler(a):\n    print(os.environ)\n    raise KeyError(os.environ['B'])"
     library = """
 import hashlib, hmac, json, os, re
 def handler(argument):

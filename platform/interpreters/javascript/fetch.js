@@ -81,6 +81,9 @@ class Content {
   async *[Symbol.asyncIterator]() {
     yield this.bytes.slice();
   }
+
+  // Routers cancel the body of a response to HEAD.
+  async cancel() {}
 }
 
 class Message {

@@ -18,6 +18,7 @@ import { readEnvironment, readRequest, writeResponse } from "./cgi.js";
 import { console, framesOf, inspect } from "./console.js";
 import { crypto, CryptoKey } from "./crypto.js";
 import { fetch, Headers, Request, Response } from "./fetch.js";
+import "./locale.js";
 import { resolve, source } from "./modules.js";
 import { encode, TextDecoder, TextEncoder } from "./text.js";
 import { clearTimeout, clearTimers, runNextTimer, setInterval, setTimeout } from "./timers.js";
@@ -72,9 +73,17 @@ async function load() {
   }
 }
 
+/** Tally's arithmetic knows no exponents. JavaScript writes one only below 1e-6 and from 1e21 on. */
+function withoutExponent(number) {
+  const [, sign, first, rest = "", exponent] = /^(-?)(\d)(?:\.(\d+))?e(.+)$/.exec(number) ?? [];
+  if (exponent === undefined) return String(number);
+  return sign + (exponent < 0 ? `0.${"0".repeat(-exponent - 1)}${first}${rest}` : first + rest.padEnd(Number(exponent), "0"));
+}
+
 async function callInExpression() {
-  const result = await handler(...host.arguments().slice(1));
-  const isPlain = ["string", "number", "bigint"].includes(typeof result);
+  const returned = await handler(...host.arguments().slice(1));
+  const result = typeof returned === "number" ? withoutExponent(returned) : returned;
+  const isPlain = ["string", "bigint"].includes(typeof result);
   // Tally drops one final newline.
   host.output(encode(`${isPlain ? result : (JSON.stringify(result) ?? "null")}\n`));
 }

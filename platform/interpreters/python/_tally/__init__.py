@@ -1,5 +1,6 @@
 """Loads a handler at deployment, and calls it. main.c calls `load` once, and `call` in each copy of the memory that this leaves."""
 
+import codecs
 import gc
 import io
 import json
@@ -26,6 +27,8 @@ serve: Callable[[], None]
 def import_entry() -> ModuleType:
     """The module is always called `handler`, so that a file such as `random.py` hides nothing of the library."""
     loader = SourceFileLoader("handler", PATH)
+    if loader.get_data(PATH).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        log.refuse(f"{ENTRY} is saved as UTF-16. Save it as UTF-8.")
     module = sys.modules["handler"] = ModuleType("handler")
     module.__file__, module.__loader__, module.__spec__ = PATH, loader, ModuleSpec("handler", loader, origin=PATH)
     loader.exec_module(module)
@@ -36,10 +39,16 @@ def call_in_expression(handler: Callable[..., object]) -> None:
     result = coroutines.complete(handler(*host.arguments()[1:]))
     if isinstance(result, bytes):
         result = result.decode()
+    # The modules of Fraction and Decimal are too large to import only to recognise them.
+    elif type(result).__module__ == "fractions":
+        result = str(result)
+    elif type(result).__module__ == "decimal" or (isinstance(result, float) and "e" in repr(result)):
+        from decimal import Decimal  # noqa: PLC0415
+
+        # Tally's arithmetic knows no exponents.
+        result = format(Decimal(str(result)), "f")
     elif not isinstance(result, str):
-        # Fraction and Decimal are numbers that JSON does not know. Their modules are too large to import for this.
-        is_exact = type(result).__module__ in ("fractions", "decimal")
-        result = str(result) if is_exact else json.dumps(result, ensure_ascii=False, separators=(",", ":"))
+        result = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
     # Tally drops one final newline.
     host.output(f"{result}\n".encode())
 

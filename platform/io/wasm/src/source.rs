@@ -42,6 +42,11 @@ pub enum ReadError {
     /// The file is too large for a module.
     #[error("a module has at most {} MiB", MAX_MODULE_BYTES >> 20)]
     ModuleTooLarge,
+    /// The file is in a dialect of JavaScript that QuickJS does not read.
+    #[error(
+        "a handler is an ES module; make one with `npx esbuild FILE --bundle --format=esm --outfile=bundle.js`"
+    )]
+    NeedsBundling,
     /// The directory has no handler, or several.
     #[error("a directory needs exactly one of handler.js, handler.mjs and handler.py")]
     NoHandler,
@@ -98,6 +103,7 @@ pub(crate) fn read_with_interpreters(
     };
     let language = match Language::of(&entry) {
         Some(language) if !is_module(&entry)? => language,
+        None if needs_bundling(&entry) && !is_module(&entry)? => return Err(ReadError::NeedsBundling),
         _ => return read_module(&entry),
     };
     let entry_name = entry.file_name().and_then(|name| name.to_str());
@@ -128,6 +134,13 @@ fn find_handler(directory: &Path) -> Result<PathBuf, ReadError> {
         (Some(handler), None) => Ok(handler),
         _ => Err(ReadError::NoHandler),
     }
+}
+
+fn needs_bundling(path: &Path) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    ["ts", "mts", "cts", "tsx", "jsx", "cjs"]
+        .iter()
+        .any(|known| extension == *known)
 }
 
 /// A module may have any name, also that of a script.

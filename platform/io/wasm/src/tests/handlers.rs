@@ -114,11 +114,12 @@ fn a_handler_that_does_not_load_is_refused_with_its_message_and_without_its_secr
 #[test]
 fn what_cannot_be_a_handler_is_refused_by_its_cause() {
     let machine = Machine::with_python();
-    for path in ["none/main.py", "both/handler.py", "both/handler.js"] {
+    for path in ["none/main.py", "both/handler.py", "both/handler.js", "typed.ts"] {
         machine.write(path, "");
     }
     assert!(matches!(machine.read("none"), Err(ReadError::NoHandler)));
     assert!(matches!(machine.read("both"), Err(ReadError::NoHandler)));
+    assert!(matches!(machine.read("typed.ts"), Err(ReadError::NeedsBundling)));
     assert!(matches!(machine.read("absent.py"), Err(ReadError::Io(_))));
     assert!(matches!(
         machine.read("both/handler.js"),
