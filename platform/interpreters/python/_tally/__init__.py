@@ -43,7 +43,7 @@ def call_in_expression(handler: Callable[..., object]) -> None:
     elif type(result).__module__ == "fractions":
         result = str(result)
     elif type(result).__module__ == "decimal" or (isinstance(result, float) and "e" in repr(result)):
-        from decimal import Decimal  # noqa: PLC0415
+        from decimal import Decimal
 
         # Tally's arithmetic knows no exponents.
         result = format(Decimal(str(result)), "f")

@@ -195,7 +195,8 @@ pub(crate) fn answer_json(answer: &AnswerMessage, with_certificate: bool) -> Val
     match answer.outcome.value() {
         Ok(text) => value["value"] = json!(text),
         Err(failure) => {
-            value["error"] = json!({"code": failure, "message": answer.detail.as_deref().map(sanitize_lines)});
+            value["error"] =
+                json!({"code": failure, "message": answer.detail.as_deref().map(sanitize_lines)});
         }
     }
     if with_certificate {
