@@ -53,13 +53,14 @@ use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
 pub(crate) use self::audit::Auditor;
-pub use self::audit::{AuditResult, HttpAuditor};
+pub use self::audit::HttpAuditor;
 use self::audit::{MISSING_CERTIFICATE, requires_certificates, verifier};
 use self::entry::{Entry, LaterRead};
 use self::http::HttpCalls;
 pub use self::http::PENDING_STATUS;
 use self::sample::Sample;
 use self::stray::Strays;
+use crate::audit_result::AuditResult;
 use crate::files::PlatformReader as _;
 use crate::oracle::Oracle;
 use crate::record::{HistoryLine, Operation, RequestOutcome, TrialKeys};

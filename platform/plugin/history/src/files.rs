@@ -8,7 +8,7 @@ use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
 use tally_model::Observation;
 use tally_model::function::Versions;
 
-use crate::checker::AuditResult;
+use crate::audit_result::AuditResult;
 use crate::hpa::HpaLine;
 use crate::http_call::HttpCall;
 use crate::oracle::Oracle;

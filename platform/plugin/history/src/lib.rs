@@ -14,6 +14,7 @@
 //!   simulation.json          in a simulated trial
 //! ```
 
+mod audit_result;
 mod checker;
 pub mod elasticity;
 mod events;
@@ -29,9 +30,11 @@ mod reaction;
 mod record;
 pub mod reference;
 mod scaling;
+mod secret;
 mod tasks;
 
-pub use checker::{Audit, AuditResult, HttpAuditor, PENDING_STATUS};
+pub use audit_result::AuditResult;
+pub use checker::{Audit, HttpAuditor, PENDING_STATUS};
 pub use fault::PlatformFault;
 pub use files::{KindConditions, PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};

@@ -14,18 +14,11 @@ use tally_history::{Result, Spill};
 use tally_model::{CertifiedTask, Outcome};
 use tally_secrets::mask;
 
-use crate::checker::{AuditResult, Auditor};
+use crate::audit_result::AuditResult;
+use crate::checker::Auditor;
 use crate::oracle::Oracle;
 use crate::record::{Operation, TrialKeys};
-
-pub(crate) fn has_secret(text: &str) -> bool {
-    mask(text) != text
-}
-
-/// The name of a failure is Tally's own word, which no writer masks.
-pub(crate) fn outcome_has_secret(outcome: &Outcome) -> bool {
-    !matches!(outcome, Outcome::Error(_)) && has_secret(&outcome.text())
-}
+use crate::secret::{has_secret, outcome_has_secret};
 
 fn task_has_secret(task: &CertifiedTask) -> bool {
     let operands = [&task.job.left, &task.job.right].into_iter();

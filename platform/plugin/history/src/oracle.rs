@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use tally_expression::{Dag, Frontier};
 use tally_model::{Failure, Job, Outcome, RequestId, TaskId};
 
-use crate::masking::{has_secret, outcome_has_secret};
 use crate::reference::{self, Reference, ReferenceTask};
+use crate::secret::{has_secret, outcome_has_secret};
 
 /// Gives the correct answer to an expression: from the reference evaluator or, if it calls functions, from a stored
 /// table.

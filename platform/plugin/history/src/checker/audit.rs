@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-use tally_checkers::{Finding, Options};
+use tally_checkers::Options;
 use tally_consensus::{CertificateError, Verifier, hexadecimal};
 use tally_model::{CertifiedTask, Failure, Operation, Outcome, Protocol, RequestId};
 
 use super::entry::Entry;
 use super::sample::Sample;
 use super::{NoteWithId as _, SampledAnswer, quoted, quoted_outcome};
+use crate::audit_result::AuditResult;
 use crate::http_call::CertificateCheck;
 use crate::oracle::Oracle;
 use crate::record::{CertificateLine, TrialKeys};
@@ -20,26 +20,6 @@ use crate::reference::{Reference, ReferenceTask, trace};
 
 /// The finding that a certificate is absent. Stored audits have their findings by name, so it must not change.
 pub(super) const MISSING_CERTIFICATE: &str = "missing";
-
-/// What the audit of some answers found.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct AuditResult {
-    pub(super) answers: u64,
-    pub(super) certificates: u64,
-    pub(super) uncertified: u64,
-    pub(super) flaws: BTreeMap<String, Finding>,
-}
-
-impl AuditResult {
-    pub(super) fn merge(&mut self, other: Self) {
-        self.answers += other.answers;
-        self.certificates += other.certificates;
-        self.uncertified += other.uncertified;
-        for (name, finding) in other.flaws {
-            self.flaws.entry(name).or_default().absorb(finding);
-        }
-    }
-}
 
 /// A verifier that knows every set record of the trial; none if the keys are unusable.
 pub(super) fn verifier(keys: &TrialKeys) -> Option<Verifier> {

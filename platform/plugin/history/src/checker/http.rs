@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_checkers::{CheckReport, Finding, Trial};
 use tally_history::{Cause, CheckResult, Coverage, Doubt, Metric, RequestRecord, Result};
 
-use super::audit::AuditResult;
 use super::function_errors::FunctionErrors;
 use super::{NoteWithId as _, quoted_outcome};
+use crate::audit_result::AuditResult;
 use crate::http_call::{CertificateCheck, Comparison, Found, HttpCall, Obstacle};
 
 /// The name of the checker in reports.
