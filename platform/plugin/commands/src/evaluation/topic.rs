@@ -127,8 +127,9 @@ impl Topic {
             if venue == Venue::Simulation {
                 // The machine whose costs were fitted to a kind cluster.
                 changes.push(change("platform.cpus", 2));
-                if self.question == Question::Reaction {
-                    // The start of a pod on kind, fitted to the topic `burst`.
+                if matches!(self.question, Question::Reaction | Question::Repair) {
+                    // The start of a pod on kind, fitted to the topic `burst`. The topics of the other questions were
+                    // tuned and released without it.
                     changes.push(change("platform.start_delay", "2s"));
                 }
             }

@@ -206,6 +206,22 @@ mod tests {
     }
 
     #[test]
+    fn only_simulated_pods_get_the_start_delay_of_kind() {
+        for topic in [SURGE, QUORUM] {
+            for (venue, seconds) in [
+                (Venue::Simulation, Some(2)),
+                (Venue::Processes, None),
+                (Venue::Cluster, None),
+            ] {
+                for pairs in topic.plan(venue, Some(1)).unwrap().experiments {
+                    let delay = pairs[0].platform().scaling.start_delay;
+                    assert_eq!(delay.map(|delay| delay.as_secs()), seconds, "{}", topic.name);
+                }
+            }
+        }
+    }
+
+    #[test]
     fn the_kills_meet_default_timeouts() {
         for pairs in QUORUM.plan(Venue::Cluster, Some(1)).unwrap().experiments {
             assert_eq!(pairs[0].platform().timing, Timing::default());
