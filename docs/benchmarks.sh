@@ -45,6 +45,7 @@ topics=(
   'reaction 2 cargo bench reaction'
   'policies 2 cargo bench scaling/policies -- --seeds 20'
   'scale-down 1 tests/benchmarks/scale_down.py "$TALLY"'
+  'first-pod 1 tests/benchmarks/first_pod.py "$TALLY"'
   'faults 10 cargo bench -- faults/kills faults/restarts'
   'leaders 1 cargo run --release --example leaders -- 100'
   'agreement 2 cargo bench --features peer --bench platform agreement'
@@ -52,6 +53,7 @@ topics=(
   'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
   'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
   'kubernetes 125 "$TALLY" evaluate --target kind --only card,functions --out reports/results'
+  'unweighted 20 TALLY_KIND_CPU_WEIGHTS=off "$TALLY" evaluate --target kind --only quorum --out reports/results/unweighted'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
 
@@ -101,14 +103,14 @@ for topic in "${topics[@]}"; do
   [ "$name" != builds ] || rm -rf "$target/benchmarks/build"
   status=0
   CARGO_TARGET_DIR=$target/benchmarks/build TALLY_RUNS_DIR=$kept/runs bash -c "$command" | tee "$work/output" || status=$?
-  if [ "$name" = kubernetes ] || [ "$name" = control-plane ] || [ "$name" = port-forward ]; then
-    # An idle cluster would take CPU time from the topics that follow.
+  if [[ $command == *'--target kind'* ]] || [ "$name" = control-plane ] || [ "$name" = port-forward ]; then
+    # An idle cluster would take CPU time from the topics that follow, and would keep its CPU weights.
     "$TALLY" down --target kind --delete-cluster || true
-    # The table is the report's summary. Exit code 3 is an invalid trial, which the report leaves out.
-    if [ "$name" = kubernetes ] && grep -q '^report: ' "$work/output"; then
-      sed '/^## /q' reports/results/README.md >"$work/output"
-      [ "$status" != 3 ] || status=0
-    fi
+  fi
+  if [[ $command == *' evaluate '* ]] && grep -q '^report: ' "$work/output"; then
+    # The table is the summary of the report. That is complete even if a trial missed an expectation (1) or was inconclusive (3).
+    sed '/^## /q' "${command##* --out }/README.md" >"$work/output"
+    [[ $status != [13] ]] || status=0
   fi
   # Keeps the tables, with an empty line between two.
   awk '/^\|/ { if (gap && seen) print ""; print; seen = 1; gap = 0; next } { gap = 1 }' "$work/output" >"$work/tables"

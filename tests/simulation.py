@@ -2,19 +2,21 @@
 """Compares the simulation with real runs of the same requests, and prints Markdown tables.
 
   tests/simulation.py local TALLY    with local processes; also times the simulation
-  tests/simulation.py kind TALLY     with the trials that `tally evaluate --target kind` has recorded
+  tests/simulation.py kind TALLY     with the trials on kind whose figures are in reports/results; needs no cluster
 """
 
+import csv
 import json
 import subprocess
 import sys
 import tempfile
 import time
+from pathlib import Path
 from typing import Any, NoReturn
 
 from benchmarks.figures import ROUNDS, median_and_range, ratio_and_range, row
 
-KIND_TRIALS = 6
+KIND_RESULTS = Path(__file__).resolve().parents[1] / "reports/results"
 KIND_TOPICS = ("surge", "dependent", "quorum")
 
 
@@ -73,18 +75,31 @@ def local() -> None:
         row(f"`tally {arguments}`", median_and_range((elapsed(arguments) for _ in range(ROUNDS)), 1))
 
 
+def read_trials(file: Path, key: str) -> dict[str, list[float | None]]:
+    """A metric's value in each trial of an evaluation's CSV file, by arm. An invalid trial has none."""
+    arms: dict[str, list[float | None]] = {}
+    with file.open(newline="") as lines:
+        for line in csv.DictReader(lines):
+            if line["metric"] == key:
+                arms.setdefault(line["arm"], []).append(float(line["value"]) if line["value"] else None)
+    return arms
+
+
 def kind() -> None:
     head("topic and arm", "on kind")
     for topic in KIND_TOPICS:
-        command = f"evaluate --only {topic} --trials {KIND_TRIALS} --target"
-        (recorded,) = tally(command, "kind", "--dry-run")["topics"]
-        if recorded["done"] < recorded["trials"]:
-            stop(f"error: first run `tally {command} kind`")
-        simulated, real = (tally(command, target)["topics"][0]["comparison"] for target in ("sim", "kind"))
-        for index, arm in enumerate(simulated["arms"][: len(real["arms"])]):
+        file = KIND_RESULTS / f"{topic}.csv"
+        if not file.exists():
+            stop(f"error: there is no {file}; first run `docs/benchmarks.sh kubernetes`")
+        trials = max(map(len, read_trials(file, "latency_p99").values()))
+        with tempfile.TemporaryDirectory() as runs:
+            simulated = tally(f"evaluate --only {topic} --trials {trials}", "--runs-dir", runs)["topics"][0]["comparison"]
+        # A modelled arm has another label than the live one, but the same position.
+        for index, arm in enumerate(simulated["arms"]):
             for key in ("latency_p50", "latency_p99", "pod_seconds"):
                 number = metric(simulated, key)
-                compare(f"{topic}: {arm['label']}", number, number["arms"][index], metric(real, key)["arms"][index])
+                measured = list(read_trials(file, key).values())[index]
+                compare(f"{topic}: {arm['label']}", number, number["arms"][index], {"values": measured})
 
 
 if __name__ == "__main__":
