@@ -117,7 +117,7 @@ impl Leadership {
     /// Ends the term now, so that another process need not wait for the lease to expire.
     ///
     /// # Errors
-    /// If the call to etcd fails; then the lease expires by itself.
+    /// If etcd stays away; then the lease expires by itself.
     pub async fn resign(self) -> Result<(), Error> {
         self.lease.revoke().await
     }

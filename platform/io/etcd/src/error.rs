@@ -44,6 +44,12 @@ pub enum Error {
         /// The name of the call.
         call: &'static str,
     },
+    /// A call was given up, because its member or etcd's leader was lost; whether it had an effect is unknown.
+    #[error("etcd lost a member or its leader during `{call}`")]
+    Abandoned {
+        /// The name of the call.
+        call: &'static str,
+    },
     /// A call failed.
     #[error("etcd `{call}` failed: {detail}")]
     Call {
@@ -60,7 +66,7 @@ impl Failure for Error {
     fn is_transient(&self) -> bool {
         match self {
             Self::Config(_) | Self::Fenced { .. } => false,
-            Self::Timeout { .. } | Self::Full { .. } => true,
+            Self::Timeout { .. } | Self::Abandoned { .. } | Self::Full { .. } => true,
             Self::Call { transient, .. } => *transient,
         }
     }

@@ -132,7 +132,7 @@ impl Etcd {
     }
 
     /// Runs a call. The configured timeout applies to the wait for a permit, and again to the call. It ends
-    /// earlier if its member is given up.
+    /// earlier if its member is given up, or etcd elects a new leader.
     pub(crate) async fn call_with_timeout<T>(
         &self,
         name: &'static str,
@@ -141,16 +141,15 @@ impl Etcd {
         let mut failovers = self.0.members.failovers();
         let permit = tokio::time::timeout(self.0.config.timeout, self.0.call_permits.acquire()).await;
         let _permit = permit.map_err(|_| Error::Timeout { call: name })?;
-        let result = tokio::select! {
+        let error = tokio::select! {
             biased;
-            result = tokio::time::timeout(self.0.config.timeout, call) => result.ok(),
-            _ = failovers.changed() => None,
-        };
-
-        let error = match result {
-            Some(Ok(response)) => return Ok(response.into_inner()),
-            Some(Err(status)) => Error::call(name, &status),
-            None => Error::Timeout { call: name },
+            result = tokio::time::timeout(self.0.config.timeout, call) => match result {
+                Ok(Ok(response)) => return Ok(response.into_inner()),
+                Ok(Err(status)) => Error::call(name, &status),
+                Err(_) => Error::Timeout { call: name },
+            },
+            _ = failovers.changed() => Error::Abandoned { call: name },
+            () = self.0.members.after_next_election() => Error::Abandoned { call: name },
         };
         if error.is_transient() {
             self.0.members.probe_now();

@@ -2,23 +2,30 @@
 
 use std::time::Duration;
 
+use tally_ports::Failure as _;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use tonic::transport::Channel;
+use tonic::{Code, Response};
 
 use crate::api::lease_client::LeaseClient;
-use crate::api::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
+use crate::api::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseRevokeResponse};
 use crate::etcd::request_stream;
 use crate::{Error, Etcd};
 
 /// Often enough that a lease of 5 s outlasts an election in etcd, during which nothing is renewed.
 const RENEWALS_PER_TTL: u32 = 5;
+/// The name of the call in errors.
+const REVOKE: &str = "lease revoke";
+/// Pause after a revocation has failed.
+const REVOKE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A lease that renews itself until it is dropped; then it expires within its time to live.
 #[derive(Debug)]
 pub struct Lease {
     id: i64,
+    ttl: Duration,
     store: Etcd,
     keep_alive_task: JoinHandle<()>,
     lost: watch::Receiver<bool>,
@@ -48,6 +55,7 @@ impl Etcd {
         });
         Ok(Lease {
             id,
+            ttl,
             store: self.clone(),
             keep_alive_task,
             lost,
@@ -68,18 +76,37 @@ impl Lease {
         let _ = lost.wait_for(|lost| *lost).await;
     }
 
-    /// Ends it now, and deletes its keys.
+    /// Ends it now, and deletes its keys. A drained node loses the holder and a member of etcd at the same moment, so the
+    /// call is repeated for as long as the lease would last.
     ///
     /// # Errors
-    /// If the call to etcd fails; then the lease expires by itself.
+    /// If no attempt succeeds; then the lease expires by itself.
     pub async fn revoke(self) -> Result<(), Error> {
         self.keep_alive_task.abort();
+        let attempts = async {
+            loop {
+                match self.revoke_once().await {
+                    Err(error) if error.is_transient() => tokio::time::sleep(REVOKE_RETRY_DELAY).await,
+                    result => return result,
+                }
+            }
+        };
+        let result = tokio::time::timeout(self.ttl, attempts).await;
+        result.unwrap_or(Err(Error::Timeout { call: REVOKE }))
+    }
+
+    async fn revoke_once(&self) -> Result<(), Error> {
         let mut client = LeaseClient::new(self.store.channel());
-        let request = LeaseRevokeRequest { id: self.id };
-        self.store
-            .call_with_timeout("lease revoke", client.lease_revoke(request))
-            .await?;
-        Ok(())
+        let call = async {
+            match client.lease_revoke(LeaseRevokeRequest { id: self.id }).await {
+                // It has expired, or an earlier attempt has revoked it.
+                Err(status) if status.code() == Code::NotFound => {
+                    Ok(Response::new(LeaseRevokeResponse::default()))
+                }
+                result => result,
+            }
+        };
+        self.store.call_with_timeout(REVOKE, call).await.map(drop)
     }
 }
 

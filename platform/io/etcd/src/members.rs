@@ -2,6 +2,9 @@
 //!
 //! Balancing calls over the members would send a share of them to a lost node, whose connections stay open for seconds.
 //! So one member is used for as long as it serves a linearizable read, which needs a leader and a majority.
+//!
+//! Raft silently drops a write that was on its way to the old leader, and etcd then lets the caller wait for seconds. The
+//! same reads therefore also watch for elections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +25,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(400);
 const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// etcd's default election timeout, after which its members give up a silent leader too.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// After an election, the time that a call still gets. One that only waited for the new leader needs no more.
+const ELECTION_GRACE: Duration = Duration::from_millis(200);
 
 /// One server.
 #[derive(Clone, Debug)]
@@ -37,6 +42,8 @@ pub(crate) struct Members {
     all: Vec<Member>,
     /// An index into `all`.
     current: watch::Sender<usize>,
+    /// The Raft term that the last probe saw.
+    raft_term: watch::Sender<u64>,
     call_failed: Arc<Notify>,
     /// A single member is not probed.
     prober: Option<JoinHandle<()>>,
@@ -54,17 +61,26 @@ impl Members {
             });
         }
 
-        let current = watch::Sender::new(0);
+        let (current, raft_term) = (watch::Sender::new(0), watch::Sender::new(0));
         let call_failed = Arc::new(Notify::new());
         let mut prober = None;
         if all.len() > 1 {
-            current.send_replace(first_to_respond(&all).await.unwrap_or(0));
-            let probing = keep_probing(all.clone(), current.clone(), Arc::clone(&call_failed));
+            if let Some(first) = first_to_respond(&all).await {
+                current.send_replace(first.index);
+                raft_term.send_replace(first.raft_term);
+            }
+            let probing = keep_probing(
+                all.clone(),
+                current.clone(),
+                raft_term.clone(),
+                Arc::clone(&call_failed),
+            );
             prober = Some(tokio::spawn(probing));
         }
         Ok(Self {
             all,
             current,
+            raft_term,
             call_failed,
             prober,
         })
@@ -83,6 +99,13 @@ impl Members {
         self.current.subscribe()
     }
 
+    /// Returns shortly after etcd has next elected a leader; with a single member, never.
+    pub(crate) async fn after_next_election(&self) {
+        // Cannot fail: `self` holds a sender.
+        let _ = self.raft_term.subscribe().changed().await;
+        tokio::time::sleep(ELECTION_GRACE).await;
+    }
+
     /// Checks the current member without waiting for the next probe.
     pub(crate) fn probe_now(&self) {
         self.call_failed.notify_one();
@@ -97,49 +120,69 @@ impl Drop for Members {
     }
 }
 
-async fn keep_probing(members: Vec<Member>, current: watch::Sender<usize>, call_failed: Arc<Notify>) {
+/// A member that has served a probe.
+#[derive(Clone, Copy)]
+struct Serving {
+    index: usize,
+    raft_term: u64,
+}
+
+async fn keep_probing(
+    members: Vec<Member>,
+    current: watch::Sender<usize>,
+    raft_term: watch::Sender<u64>,
+    call_failed: Arc<Notify>,
+) {
     loop {
         let _elapsed = tokio::time::timeout(PROBE_INTERVAL, call_failed.notified()).await;
         let in_use = *current.borrow();
-        let is_serving = responds(members[in_use].channel.clone()).await;
-        let mut next = is_serving.then_some(in_use);
+        let mut probed = probe(in_use, members[in_use].channel.clone()).await;
         // None responds during an election. The current member takes part, because it may only have lacked a leader.
-        while next.is_none() {
+        let serving = loop {
+            if let Some(serving) = probed {
+                break serving;
+            }
             tokio::time::sleep(MIN_PROBE_INTERVAL).await;
-            next = first_to_respond(&members).await;
-        }
+            probed = first_to_respond(&members).await;
+        };
 
-        if let Some(next) = next.filter(|next| *next != in_use) {
-            let (from, to) = (&members[in_use].uri, &members[next].uri);
+        if serving.index != in_use {
+            let (from, to) = (&members[in_use].uri, &members[serving.index].uri);
             tracing::warn!(%from, %to, "a member of etcd did not respond; using another");
-            current.send_replace(next);
+            current.send_replace(serving.index);
+        }
+        if serving.raft_term != *raft_term.borrow() {
+            raft_term.send_replace(serving.raft_term);
         }
         tokio::time::sleep(MIN_PROBE_INTERVAL).await;
     }
 }
 
-async fn first_to_respond(members: &[Member]) -> Option<usize> {
+async fn first_to_respond(members: &[Member]) -> Option<Serving> {
     let mut probes = JoinSet::new();
     for (index, member) in members.iter().enumerate() {
-        let probe = responds(member.channel.clone());
-        probes.spawn(async move { probe.await.then_some(index) });
+        probes.spawn(probe(index, member.channel.clone()));
     }
     while let Some(probed) = probes.join_next().await {
-        if let Ok(Some(index)) = probed {
-            return Some(index);
+        if let Ok(Some(serving)) = probed {
+            return Some(serving);
         }
     }
     None
 }
 
-async fn responds(channel: Channel) -> bool {
+async fn probe(index: usize, channel: Channel) -> Option<Serving> {
     let request = RangeRequest {
         key: b"health".to_vec(),
         ..RangeRequest::default()
     };
     let mut kv = KvClient::new(channel);
-    let response = tokio::time::timeout(PROBE_TIMEOUT, kv.range(request)).await;
-    matches!(response, Ok(Ok(_)))
+    let response = tokio::time::timeout(PROBE_TIMEOUT, kv.range(request))
+        .await
+        .ok()?
+        .ok()?;
+    let raft_term = response.into_inner().header?.raft_term;
+    Some(Serving { index, raft_term })
 }
 
 /// The endpoint of a member, connected on first use. An address without a scheme means HTTP.

@@ -80,3 +80,50 @@ async fn writes_watches_and_a_term_outlast_the_loss_of_any_member() {
         server.signal("CONT");
     }
 }
+
+/// A client whose calls do not time out within a test.
+async fn connect_patiently(endpoints: Vec<String>) -> Etcd {
+    let config = EtcdConfig {
+        endpoints,
+        timeout: TTL,
+        ..EtcdConfig::default()
+    };
+    Etcd::connect(config).await.unwrap()
+}
+
+/// The member in use stays healthy, and would let the write wait until its own timeout.
+#[tokio::test]
+async fn a_write_that_was_forwarded_to_a_lost_leader_ends_with_the_election() {
+    let Some(servers) = Server::start_cluster(3, &[]).await else {
+        return;
+    };
+    let leader = servers.iter().position(Server::is_leader).unwrap();
+    let follower = &servers[(leader + 1) % 3];
+    // The other endpoint never responds, so that no failover can end the call.
+    let closed = format!("127.0.0.1:{}", tally_programs::reserve_port().unwrap());
+    let store = connect_patiently(vec![follower.endpoint(), closed]).await;
+
+    servers[leader].signal("STOP");
+    let put = store.put("key", "1".into(), Precondition::Any).await;
+    // On a slow machine the election may be over before the write.
+    assert!(
+        matches!(put, Err(Error::Abandoned { .. }) | Ok(Put::Written(_))),
+        "{put:?}"
+    );
+}
+
+/// As in a drain, which evicts the holder and a member of etcd together.
+#[tokio::test]
+async fn a_holder_resigns_although_a_member_goes_with_it() {
+    let Some(mut servers) = Server::start_cluster(3, &[]).await else {
+        return;
+    };
+    let store = connect_patiently(servers.iter().map(Server::endpoint).collect()).await;
+    for server in &mut servers {
+        let leadership = store.campaign("active", String::new(), TTL).await.unwrap();
+        server.kill();
+        leadership.resign().await.unwrap();
+        server.restart().await;
+    }
+    assert_eq!(store.get("active").await, Ok(None));
+}

@@ -80,12 +80,18 @@ impl Server {
 
     /// Whether a GET of `path` succeeds, as a kubelet's probe would.
     pub(crate) fn passes_probe(&self, path: &str) -> bool {
+        self.get(path).starts_with("HTTP/1.0 200")
+    }
+
+    pub(crate) fn is_leader(&self) -> bool {
+        self.get("/metrics").contains("\netcd_server_is_leader 1\n")
+    }
+
+    fn get(&self, path: &str) -> String {
         let mut socket = TcpStream::connect(("127.0.0.1", self.client)).unwrap();
         let request = format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
         socket.write_all(request.as_bytes()).unwrap();
-        std::io::read_to_string(socket)
-            .unwrap()
-            .starts_with("HTTP/1.0 200")
+        std::io::read_to_string(socket).unwrap()
     }
 
     pub(crate) fn endpoint(&self) -> String {
