@@ -14,6 +14,9 @@ mod receives;
 /// The messages between nodes.
 pub mod packet;
 
+/// The events and commands of a set's members.
+pub mod member;
+
 /// The load of the layers, which the scheduler reports to autoscalers.
 pub mod load;
 

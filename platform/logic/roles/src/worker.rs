@@ -23,6 +23,7 @@ use tally_model::{
 };
 
 use crate::fleet::Led;
+use crate::member::{MemberCommand, MemberEvent};
 use crate::packet::{CallOutput, MemberStatus, Packet, Query, TaskDone};
 
 mod calls;
@@ -102,60 +103,6 @@ struct TaskDurations {
     worked: Duration,
 }
 
-/// The events that a worker handles.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WorkerEvent {
-    /// A packet arrived.
-    Packet {
-        /// The sender, according to the transport.
-        from: NodeId,
-        /// The packet.
-        packet: Packet,
-    },
-    /// Answer wrongly from now on, or correctly again; for experiments.
-    Corrupt(bool),
-    /// The transport reports that the connection to a node broke: it may be dead.
-    PeerLost {
-        /// Which node.
-        node: NodeId,
-    },
-    /// The response to [`WorkerCommand::Call`].
-    Called {
-        /// Which task.
-        task: TaskId,
-        /// None if the function could not be run here.
-        execution: Option<Execution>,
-    },
-    /// The response to [`WorkerCommand::Spin`].
-    SpinDone {
-        /// Which task.
-        task: TaskId,
-    },
-}
-
-/// The commands that a worker issues.
-#[derive(Clone, Debug, PartialEq)]
-pub enum WorkerCommand {
-    /// Send a packet.
-    Send {
-        /// The receiver.
-        to: NodeId,
-        /// The packet.
-        packet: Packet,
-    },
-    /// Use the CPU for a time, then send [`WorkerEvent::SpinDone`]. At most one at a time.
-    Spin {
-        /// Which task.
-        task: TaskId,
-        /// CPU time.
-        duration: Duration,
-    },
-    /// Run a function, then send [`WorkerEvent::Called`]. Several may run at a time.
-    Call(Job),
-    /// Record an observation.
-    Observe(Observation),
-}
-
 impl WorkerRole {
     /// A worker, which learns its set from `Packet::Configure`.
     ///
@@ -216,7 +163,7 @@ impl WorkerRole {
         self.tasks_in_flight.len()
     }
 
-    fn on_assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
+    fn on_assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<MemberCommand>) {
         let id = task.job.task;
         if let Some(done) = self.recent_results.get(&id).filter(|done| done.job == task.job) {
             let done = done.clone();
@@ -248,7 +195,7 @@ impl WorkerRole {
     }
 
     /// Starts waiting tasks while a slot is free and no task uses the CPU.
-    fn start_waiting_tasks(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
+    fn start_waiting_tasks(&mut self, now: Instant, out: &mut Vec<MemberCommand>) {
         while self.running.len() < self.config.slots as usize
             && self.running.iter().all(|running| !running.is_spinning())
         {
@@ -260,7 +207,7 @@ impl WorkerRole {
             let delay_ends = if service.spin.is_zero() {
                 Some(now + service.delay)
             } else {
-                out.push(WorkerCommand::Spin {
+                out.push(MemberCommand::Spin {
                     task: task.job.task,
                     duration: service.spin,
                 });
@@ -277,7 +224,7 @@ impl WorkerRole {
     }
 
     /// Tells the replicas that a task begins, so that they work on it at the same time.
-    fn announce_to_replicas(&self, task: &TaskMessage, out: &mut Vec<WorkerCommand>) {
+    fn announce_to_replicas(&self, task: &TaskMessage, out: &mut Vec<MemberCommand>) {
         let NodeId::Worker(set) = self.node else { return };
         // The replicas need no head start on a task that takes them no time.
         if !task.job.runs_module() && replica_service(&self.config, &task.job, task.work_key).is_none() {
@@ -285,7 +232,7 @@ impl WorkerRole {
         }
 
         out.extend(
-            (0..self.config.replicas_per_set()).map(|index| WorkerCommand::Send {
+            (0..self.config.replicas_per_set()).map(|index| MemberCommand::Send {
                 to: NodeId::Replica(set, index),
                 packet: Packet::Assign(task.clone()),
             }),
@@ -293,7 +240,7 @@ impl WorkerRole {
     }
 
     /// The driver has used the CPU for as long as a task asked.
-    fn on_spin_done(&mut self, now: Instant, task: TaskId, out: &mut Vec<WorkerCommand>) {
+    fn on_spin_done(&mut self, now: Instant, task: TaskId, out: &mut Vec<MemberCommand>) {
         let mut slots = self.running.iter();
         let Some(slot) = slots.position(|running| running.is_spinning() && running.task.job.task == task)
         else {
@@ -316,7 +263,7 @@ impl WorkerRole {
     }
 
     /// The service time of the task in a slot has passed.
-    fn finish_slot(&mut self, now: Instant, slot: usize, out: &mut Vec<WorkerCommand>) {
+    fn finish_slot(&mut self, now: Instant, slot: usize, out: &mut Vec<MemberCommand>) {
         // A planted bug, to test the checks: the task gets the result of the first slot.
         let mut result = None;
         if mutant::is(Mutant::WrongSlot) {
@@ -340,7 +287,7 @@ impl WorkerRole {
         result: Option<Arc<Outcome>>,
         output: Option<Arc<CallOutput>>,
         durations: TaskDurations,
-        out: &mut Vec<WorkerCommand>,
+        out: &mut Vec<MemberCommand>,
     ) {
         let TaskMessage { job, work_key, .. } = task;
         let own_outcome = result.as_deref().cloned().unwrap_or_else(|| compute(&job));
@@ -378,7 +325,7 @@ impl WorkerRole {
 
     /// The packet that tells the scheduler a result. A voter signs only here, so that a task that is repeated in a new
     /// epoch is not computed again.
-    fn result_packet(&mut self, mut done: Box<TaskDone>) -> Option<WorkerCommand> {
+    fn result_packet(&mut self, mut done: Box<TaskDone>) -> Option<MemberCommand> {
         if let Some(voter) = &mut self.voter {
             let vote = if self.corrupt {
                 voter.vote_wrongly(&done.job, &done.outcome)?
@@ -397,7 +344,7 @@ impl WorkerRole {
     }
 
     /// Remembers the final result of a task, and reports it to the scheduler.
-    fn complete(&mut self, done: TaskDone, out: &mut Vec<WorkerCommand>) {
+    fn complete(&mut self, done: TaskDone, out: &mut Vec<MemberCommand>) {
         let id = done.job.task;
         let done = Box::new(done);
         self.tasks_in_flight.remove(&id);
@@ -424,7 +371,7 @@ impl WorkerRole {
         }))
     }
 
-    fn configure(&mut self, now: Instant, record: &SetRecord, out: &mut Vec<WorkerCommand>) {
+    fn configure(&mut self, now: Instant, record: &SetRecord, out: &mut Vec<MemberCommand>) {
         if record.founded.is_some() {
             self.announced = self.announced.max(record.epoch);
         }
@@ -451,10 +398,10 @@ impl WorkerRole {
     }
 
     /// Carries out the client's events.
-    fn handle_client_events(&mut self, now: Instant, events: Vec<ClientEvent>, out: &mut Vec<WorkerCommand>) {
+    fn handle_client_events(&mut self, now: Instant, events: Vec<ClientEvent>, out: &mut Vec<MemberCommand>) {
         for event in events {
             match event {
-                ClientEvent::Send(sent) => out.push(WorkerCommand::Send {
+                ClientEvent::Send(sent) => out.push(MemberCommand::Send {
                     to: sent.to,
                     packet: Packet::Set(sent.message),
                 }),
@@ -527,7 +474,7 @@ impl WorkerRole {
         job: &Job,
         own_outcome: &Outcome,
         certified: &Outcome,
-        out: &mut Vec<WorkerCommand>,
+        out: &mut Vec<MemberCommand>,
     ) {
         let note = format!(
             "task {}: worker computed {:.500}, its replicas certified {:.500}",
@@ -555,41 +502,41 @@ impl WorkerRole {
         step: Step,
         value: Option<u8>,
         note: Option<String>,
-    ) -> WorkerCommand {
+    ) -> MemberCommand {
         let mut observation = Observation::new(now, step).with_node(self.node);
         if let Some(set) = self.node.set() {
             observation = observation.with_set(set);
         }
         observation.value = value.map(f64::from);
         observation.note = note;
-        WorkerCommand::Observe(observation)
+        MemberCommand::Observe(observation)
     }
 }
 
-fn to_control(packet: Packet) -> WorkerCommand {
-    WorkerCommand::Send {
+fn to_control(packet: Packet) -> MemberCommand {
+    MemberCommand::Send {
         to: NodeId::Control,
         packet,
     }
 }
 
 impl Machine for WorkerRole {
-    type Event = WorkerEvent;
-    type Command = WorkerCommand;
+    type Event = MemberEvent;
+    type Command = MemberCommand;
 
-    fn handle(&mut self, now: Instant, event: WorkerEvent, out: &mut Vec<WorkerCommand>) {
+    fn handle(&mut self, now: Instant, event: MemberEvent, out: &mut Vec<MemberCommand>) {
         match event {
-            WorkerEvent::SpinDone { task } => self.on_spin_done(now, task, out),
-            WorkerEvent::Called { task, execution } => self.on_called(now, task, execution, out),
-            WorkerEvent::Corrupt(corrupt) => self.corrupt = corrupt && self.config.corruptible,
-            WorkerEvent::PeerLost { node } => {
+            MemberEvent::SpinDone { task } => self.on_spin_done(now, task, out),
+            MemberEvent::Called { task, execution } => self.on_called(now, task, execution, out),
+            MemberEvent::Corrupt(corrupt) => self.corrupt = corrupt && self.config.corruptible,
+            MemberEvent::PeerLost { node } => {
                 let mut events = Vec::new();
                 if let Some(client) = &mut self.client {
                     client.peer_lost(now, node, &mut events);
                 }
                 self.handle_client_events(now, events, out);
             }
-            WorkerEvent::Packet { from, packet } => match (from, packet) {
+            MemberEvent::Packet { from, packet } => match (from, packet) {
                 (NodeId::Control, Packet::Configure(record)) => self.configure(now, &record, out),
                 (NodeId::Control, Packet::Assign(task)) => self.on_assign(now, task, out),
                 (NodeId::Control, Packet::Query(query)) => out.push(to_control(self.status(query))),
@@ -605,7 +552,7 @@ impl Machine for WorkerRole {
         }
     }
 
-    fn wake(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
+    fn wake(&mut self, now: Instant, out: &mut Vec<MemberCommand>) {
         while let Some(slot) = self.due_slot(now) {
             self.finish_slot(now, slot, out);
         }

@@ -13,9 +13,9 @@ use tally_grpc::{ByzantineSwitch, Identity, NodeServer, StreamEvent, Streams, he
 use tally_model::{Job, Machine, NodeId, Observation, PlatformConfig, SetRecord, TaskId};
 use tally_ports::{Clock, Transport};
 use tally_roles::lies::replica::{self, ByzantineReplica, LieSpec};
+use tally_roles::member::{MemberCommand, MemberEvent};
 use tally_roles::packet::Packet;
-use tally_roles::replica::{ReplicaCommand, ReplicaEvent};
-use tally_roles::worker::{Execution, WorkerCommand, WorkerEvent, WorkerRole};
+use tally_roles::worker::{Execution, WorkerRole};
 use tally_runtime::{Inbox, SystemClock, drive, inbox};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -267,29 +267,29 @@ impl Node {
         self.forward_stream_events(
             events,
             sender.clone(),
-            |from, packet| WorkerEvent::Packet { from, packet },
-            |node| WorkerEvent::PeerLost { node },
+            |from, packet| MemberEvent::Packet { from, packet },
+            |node| MemberEvent::PeerLost { node },
         );
-        self.handle_corrupt_signals(sender.clone(), WorkerEvent::Corrupt)?;
+        self.handle_corrupt_signals(sender.clone(), MemberEvent::Corrupt)?;
 
         let streams = self.streams.clone();
         let observer = self.observer.clone();
         let tasks = self.tasks.clone();
         let calls = Arc::clone(&self.calls);
         let execute = move |command| match command {
-            WorkerCommand::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
-            WorkerCommand::Spin { task, duration } => {
-                spawn_busy_wait(&tasks, sender.clone(), duration, WorkerEvent::SpinDone { task });
+            MemberCommand::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
+            MemberCommand::Spin { task, duration } => {
+                spawn_busy_wait(&tasks, sender.clone(), duration, MemberEvent::SpinDone { task });
             }
-            WorkerCommand::Call(job) => {
+            MemberCommand::Call(job) => {
                 tasks.spawn(run_function(
                     Arc::clone(&calls),
                     job,
                     sender.clone(),
-                    |task, execution| WorkerEvent::Called { task, execution },
+                    |task, execution| MemberEvent::Called { task, execution },
                 ));
             }
-            WorkerCommand::Observe(observation) => observer(&observation),
+            MemberCommand::Observe(observation) => observer(&observation),
         };
 
         self.drive(machine, receiver, execute).await
@@ -304,7 +304,7 @@ impl Node {
     ) -> Result<(), Error> {
         let (sender, receiver) = inbox();
         self.handle_corrupt_signals(sender.clone(), |is_corrupt| {
-            replica::Event::Replica(ReplicaEvent::Corrupt(is_corrupt))
+            replica::Event::Replica(MemberEvent::Corrupt(is_corrupt))
         })?;
 
         let inbox = sender.clone();
@@ -318,8 +318,8 @@ impl Node {
         self.forward_stream_events(
             events,
             sender.clone(),
-            |from, packet| replica::Event::Replica(ReplicaEvent::Packet { from, packet }),
-            |node| replica::Event::Replica(ReplicaEvent::PeerLost { node }),
+            |from, packet| replica::Event::Replica(MemberEvent::Packet { from, packet }),
+            |node| replica::Event::Replica(MemberEvent::PeerLost { node }),
         );
 
         let streams = self.streams.clone();
@@ -327,20 +327,20 @@ impl Node {
         let tasks = self.tasks.clone();
         let calls = Arc::clone(&self.calls);
         let execute = move |command| match command {
-            replica::Command::Replica(ReplicaCommand::Send { to, packet }) => {
+            replica::Command::Replica(MemberCommand::Send { to, packet }) => {
                 streams.send(to, tally_wire::encode(&packet));
             }
-            replica::Command::Replica(ReplicaCommand::Observe(observation)) => observer(&observation),
-            replica::Command::Replica(ReplicaCommand::Spin { task, duration }) => {
-                let done = replica::Event::Replica(ReplicaEvent::SpinDone { task });
+            replica::Command::Replica(MemberCommand::Observe(observation)) => observer(&observation),
+            replica::Command::Replica(MemberCommand::Spin { task, duration }) => {
+                let done = replica::Event::Replica(MemberEvent::SpinDone { task });
                 spawn_busy_wait(&tasks, sender.clone(), duration, done);
             }
-            replica::Command::Replica(ReplicaCommand::Call(job)) => {
+            replica::Command::Replica(MemberCommand::Call(job)) => {
                 tasks.spawn(run_function(
                     Arc::clone(&calls),
                     job,
                     sender.clone(),
-                    |task, execution| replica::Event::Replica(ReplicaEvent::Called { task, execution }),
+                    |task, execution| replica::Event::Replica(MemberEvent::Called { task, execution }),
                 ));
             }
             replica::Command::Report(report) => lies.record_report(report),

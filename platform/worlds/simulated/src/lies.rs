@@ -76,7 +76,7 @@ impl World {
         if let Some(record) = self.set_records.get(&set).cloned() {
             let event = PodEvent::Packet(NodeId::Control, Packet::Configure(record));
             let mut discarded_output = Vec::new();
-            twin.step(now, event, &mut self.pod_buffers, &mut discarded_output);
+            twin.step(now, event, &mut self.pod_buffer, &mut discarded_output);
         }
         Some(twin)
     }

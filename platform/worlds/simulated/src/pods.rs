@@ -5,9 +5,10 @@ use std::time::Duration;
 use tally_consensus::{Keys, SignatureCounts, Unsupported};
 use tally_model::{Instant, Layer, Machine, NodeId, Observation, PlatformConfig, SetId, Suite, TaskId};
 use tally_roles::lies::{Count, Liar, Lie};
+use tally_roles::member::{MemberCommand, MemberEvent};
 use tally_roles::packet::Packet;
-use tally_roles::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
-use tally_roles::worker::{WorkerCommand, WorkerEvent, WorkerRole};
+use tally_roles::replica::ReplicaRole;
+use tally_roles::worker::WorkerRole;
 
 use crate::world_event::WorldEvent;
 
@@ -20,24 +21,13 @@ pub(crate) enum PodCommand {
     Spin(TaskId, Duration),
 }
 
-impl From<WorkerCommand> for PodCommand {
-    fn from(command: WorkerCommand) -> Self {
+impl From<MemberCommand> for PodCommand {
+    fn from(command: MemberCommand) -> Self {
         match command {
-            WorkerCommand::Send { to, packet } => Self::Send(to, packet),
-            WorkerCommand::Spin { task, duration } => Self::Spin(task, duration),
-            WorkerCommand::Call(_) => unreachable!("no module is deployed in a simulation"),
-            WorkerCommand::Observe(observation) => Self::Observe(observation),
-        }
-    }
-}
-
-impl From<ReplicaCommand> for PodCommand {
-    fn from(command: ReplicaCommand) -> Self {
-        match command {
-            ReplicaCommand::Send { to, packet } => Self::Send(to, packet),
-            ReplicaCommand::Spin { task, duration } => Self::Spin(task, duration),
-            ReplicaCommand::Call(_) => unreachable!("no module is deployed in a simulation"),
-            ReplicaCommand::Observe(observation) => Self::Observe(observation),
+            MemberCommand::Send { to, packet } => Self::Send(to, packet),
+            MemberCommand::Spin { task, duration } => Self::Spin(task, duration),
+            MemberCommand::Call(_) => unreachable!("no module is deployed in a simulation"),
+            MemberCommand::Observe(observation) => Self::Observe(observation),
         }
     }
 }
@@ -110,47 +100,23 @@ impl PodMachine {
         &mut self,
         now: Instant,
         event: PodEvent,
-        buffers: &mut CommandBuffers,
+        buffer: &mut Vec<MemberCommand>,
         commands: &mut Vec<PodCommand>,
     ) {
-        match self {
-            Self::Worker(worker) => {
-                match event {
-                    PodEvent::Packet(from, packet) => {
-                        worker.handle(now, WorkerEvent::Packet { from, packet }, &mut buffers.worker);
-                    }
-                    PodEvent::SpinDone(task) => {
-                        worker.handle(now, WorkerEvent::SpinDone { task }, &mut buffers.worker);
-                    }
-                    PodEvent::PeerLost(node) => {
-                        worker.handle(now, WorkerEvent::PeerLost { node }, &mut buffers.worker);
-                    }
-                    PodEvent::Corrupt(answers_wrongly) => {
-                        worker.handle(now, WorkerEvent::Corrupt(answers_wrongly), &mut buffers.worker);
-                    }
-                    PodEvent::Wake => worker.wake(now, &mut buffers.worker),
-                }
-                commands.extend(buffers.worker.drain(..).map(PodCommand::from));
-            }
-            Self::Replica(replica) => {
-                match event {
-                    PodEvent::Packet(from, packet) => {
-                        replica.handle(now, ReplicaEvent::Packet { from, packet }, &mut buffers.replica);
-                    }
-                    PodEvent::PeerLost(node) => {
-                        replica.handle(now, ReplicaEvent::PeerLost { node }, &mut buffers.replica);
-                    }
-                    PodEvent::Corrupt(answers_wrongly) => {
-                        replica.handle(now, ReplicaEvent::Corrupt(answers_wrongly), &mut buffers.replica);
-                    }
-                    PodEvent::SpinDone(task) => {
-                        replica.handle(now, ReplicaEvent::SpinDone { task }, &mut buffers.replica);
-                    }
-                    PodEvent::Wake => replica.wake(now, &mut buffers.replica),
-                }
-                commands.extend(buffers.replica.drain(..).map(PodCommand::from));
-            }
+        let event = match event {
+            PodEvent::Packet(from, packet) => Some(MemberEvent::Packet { from, packet }),
+            PodEvent::SpinDone(task) => Some(MemberEvent::SpinDone { task }),
+            PodEvent::PeerLost(node) => Some(MemberEvent::PeerLost { node }),
+            PodEvent::Corrupt(answers_wrongly) => Some(MemberEvent::Corrupt(answers_wrongly)),
+            PodEvent::Wake => None,
+        };
+        match (self, event) {
+            (Self::Worker(worker), Some(event)) => worker.handle(now, event, buffer),
+            (Self::Worker(worker), None) => worker.wake(now, buffer),
+            (Self::Replica(replica), Some(event)) => replica.handle(now, event, buffer),
+            (Self::Replica(replica), None) => replica.wake(now, buffer),
         }
+        commands.extend(buffer.drain(..).map(PodCommand::from));
     }
 
     /// When it wants to be woken.
@@ -169,13 +135,6 @@ impl PodMachine {
             Self::Replica(replica) => replica.effort(),
         }
     }
-}
-
-/// Buffers for commands, kept to reuse their memory.
-#[derive(Debug, Default)]
-pub(crate) struct CommandBuffers {
-    worker: Vec<WorkerCommand>,
-    replica: Vec<ReplicaCommand>,
 }
 
 /// The simulation's state of a pod, stored under the same index as in the cluster model.

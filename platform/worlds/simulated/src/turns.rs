@@ -276,7 +276,7 @@ impl World {
         machine.step(
             now + state.clock_offset,
             event,
-            &mut self.pod_buffers,
+            &mut self.pod_buffer,
             &mut commands,
         );
         let after = machine.signature_counts();

@@ -18,7 +18,7 @@ use crate::control::{Control, RoleCommand};
 use crate::costs::Costs;
 use crate::disk::Disk;
 use crate::invariant::Oracle;
-use crate::pods::{CommandBuffers, PodCommand, PodEvent, PodState, SetPods};
+use crate::pods::{PodCommand, PodEvent, PodState, SetPods};
 use crate::state::{Clients, HeldLinks, PendingWrites, PortFaults, Receivers, SharedHost, Usage, Work};
 use crate::takeover_state::{Deposed, MemberStream};
 use crate::trace::Trace;
@@ -134,7 +134,7 @@ pub struct World {
     /// This and the next two are buffers, kept to reuse their memory.
     pub(crate) role_commands: Vec<RoleCommand>,
     pub(crate) pod_commands: Vec<PodCommand>,
-    pub(crate) pod_buffers: CommandBuffers,
+    pub(crate) pod_buffer: Vec<tally_roles::member::MemberCommand>,
     /// The host that all processes share, if they do.
     pub(crate) host: Option<SharedHost>,
     /// From when on each warm spare can be used.
@@ -214,7 +214,7 @@ impl World {
             delayed_messages: 0,
             role_commands: Vec::new(),
             pod_commands: Vec::new(),
-            pod_buffers: CommandBuffers::default(),
+            pod_buffer: Vec::new(),
             host: costs.host.map(SharedHost::new),
             spares_ready_at: Vec::new(),
         };

@@ -14,8 +14,9 @@ use tally_consensus::{MemberIdentity, Unsupported};
 use tally_model::{Deadline, Instant, Machine, NodeId, SetRecord};
 
 use super::{Count, Liar, Lie, Peers, SentPacket};
+use crate::member::{MemberCommand, MemberEvent};
 use crate::packet::Packet;
-use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
+use crate::replica::ReplicaRole;
 
 /// Messages that may be late at the same time; further ones are lost, as the transport allows.
 const MAX_DELAYED: usize = 8_192;
@@ -48,7 +49,7 @@ pub struct Report {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// An event for the replica inside.
-    Replica(ReplicaEvent),
+    Replica(MemberEvent),
     /// Start a lie; an earlier lie ends.
     Lie(LieSpec),
 }
@@ -57,7 +58,7 @@ pub enum Event {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// A command of the replica inside.
-    Replica(ReplicaCommand),
+    Replica(MemberCommand),
     /// Record this report; it replaces the previous one.
     Report(Report),
 }
@@ -74,7 +75,7 @@ pub struct ByzantineReplica {
     /// Messages that are late, in the order in which they are due.
     delayed_packets: VecDeque<(Instant, NodeId, Packet)>,
     /// Buffer, kept to reuse its memory.
-    output: Vec<ReplicaCommand>,
+    output: Vec<MemberCommand>,
 }
 
 /// One of the two state machines that share the identity.
@@ -129,14 +130,14 @@ impl ByzantineReplica {
                 let packet = Packet::Configure(record.clone());
                 let from = NodeId::Control;
                 // The twin's output is discarded: the set has already received it from the first machine.
-                twin.handle(now, ReplicaEvent::Packet { from, packet }, &mut Vec::new());
+                twin.handle(now, MemberEvent::Packet { from, packet }, &mut Vec::new());
                 twin
             }),
             _ => None,
         };
         if spec.lie == Lie::Wrong {
             self.replica
-                .handle(now, ReplicaEvent::Corrupt(true), &mut self.output);
+                .handle(now, MemberEvent::Corrupt(true), &mut self.output);
         }
 
         self.fault = Some(Box::new(LieState {
@@ -160,7 +161,7 @@ impl ByzantineReplica {
         fault.twin = None;
         if fault.liar.lie() == Lie::Wrong {
             self.replica
-                .handle(now, ReplicaEvent::Corrupt(false), &mut self.output);
+                .handle(now, MemberEvent::Corrupt(false), &mut self.output);
         }
         self.flush_output(now, Instance::Original, out);
         self.report(out);
@@ -192,9 +193,9 @@ impl ByzantineReplica {
         let count_before = fault.liar.count();
         for output in self.output.drain(..) {
             let (to, packet) = match output {
-                ReplicaCommand::Send { to, packet } => (to, packet),
-                ReplicaCommand::Observe(_) if from_twin => continue,
-                ReplicaCommand::Observe(_) | ReplicaCommand::Spin { .. } | ReplicaCommand::Call(_) => {
+                MemberCommand::Send { to, packet } => (to, packet),
+                MemberCommand::Observe(_) if from_twin => continue,
+                MemberCommand::Observe(_) | MemberCommand::Spin { .. } | MemberCommand::Call(_) => {
                     out.push(Command::Replica(output));
                     continue;
                 }
@@ -216,7 +217,7 @@ impl ByzantineReplica {
             } in packets
             {
                 if delay_millis == 0 {
-                    out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
+                    out.push(Command::Replica(MemberCommand::Send { to, packet }));
                 } else if self.delayed_packets.len() < MAX_DELAYED {
                     let due = now + Duration::from_millis(u64::from(delay_millis));
                     let index = self.delayed_packets.partition_point(|(at, ..)| *at <= due);
@@ -236,7 +237,7 @@ impl ByzantineReplica {
         now: Instant,
         instance: Instance,
         out: &mut Vec<Command>,
-        drive: impl FnOnce(&mut ReplicaRole, &mut Vec<ReplicaCommand>),
+        drive: impl FnOnce(&mut ReplicaRole, &mut Vec<MemberCommand>),
     ) {
         let twin = self.fault.as_mut().and_then(|fault| fault.twin.as_mut());
         let machine = match instance {
@@ -268,10 +269,10 @@ impl Machine for ByzantineReplica {
         let twin_fault = self.fault.as_ref().filter(|fault| fault.twin.is_some());
         let (to_replica, to_twin) = match (&event, twin_fault) {
             (_, None) => (true, false),
-            (ReplicaEvent::Packet { from, .. }, Some(fault)) => fault.liar.recipients(*from),
+            (MemberEvent::Packet { from, .. }, Some(fault)) => fault.liar.recipients(*from),
             (_, Some(_)) => (true, true),
         };
-        if let ReplicaEvent::Packet {
+        if let MemberEvent::Packet {
             from: NodeId::Control,
             packet: Packet::Configure(record),
         } = &event
@@ -295,7 +296,7 @@ impl Machine for ByzantineReplica {
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
         while self.delayed_packets.front().is_some_and(|(due, ..)| *due <= now) {
             if let Some((_, to, packet)) = self.delayed_packets.pop_front() {
-                out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
+                out.push(Command::Replica(MemberCommand::Send { to, packet }));
             }
         }
         if self.fault.as_ref().is_some_and(|fault| fault.ends_at <= now) {

@@ -13,7 +13,7 @@ use tally_model::{
 };
 
 use super::computed::Computed;
-use super::{ReplicaCommand, ReplicaEvent};
+use crate::member::{MemberCommand, MemberEvent};
 use crate::packet::{MemberStatus, Packet};
 use crate::worker::replica_service;
 
@@ -62,7 +62,7 @@ impl AgreeingReplica {
     }
 
     /// Begins a task that the worker has begun, ahead of the message that proposes it.
-    fn begin_task(&mut self, now: Instant, task: &TaskMessage, out: &mut Vec<ReplicaCommand>) {
+    fn begin_task(&mut self, now: Instant, task: &TaskMessage, out: &mut Vec<MemberCommand>) {
         let Some(service) = replica_service(&self.config, &task.job, task.work_key) else {
             return;
         };
@@ -71,7 +71,7 @@ impl AgreeingReplica {
         self.computed
             .schedule_all(now, std::iter::once((&task.job, service.total())));
         if !service.spin.is_zero() {
-            out.push(ReplicaCommand::Spin {
+            out.push(MemberCommand::Spin {
                 task: task.job.task,
                 duration: service.spin,
             });
@@ -80,7 +80,7 @@ impl AgreeingReplica {
 
     /// Delivers a message to the protocol once the service times of its jobs have passed. A message with jobs is
     /// dropped if a copy is already held back, or if the buffer is full.
-    fn on_message(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
+    fn on_message(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<MemberCommand>) {
         let is_already_held = self.held.iter().any(|held| held.message == message);
         let until = match items_to_compute(&message) {
             Some(_) if is_already_held || self.held.len() >= MAX_HELD_MESSAGES => return,
@@ -103,21 +103,21 @@ impl AgreeingReplica {
         }
     }
 
-    fn deliver(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
+    fn deliver(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<MemberCommand>) {
         self.protocol.handle(now, from, message, &mut self.outgoing);
         self.flush_outgoing(out);
     }
 
-    fn flush_outgoing(&mut self, out: &mut Vec<ReplicaCommand>) {
+    fn flush_outgoing(&mut self, out: &mut Vec<MemberCommand>) {
         let sent = self.outgoing.drain(..);
-        out.extend(sent.map(|Outgoing { to, message }| ReplicaCommand::Send {
+        out.extend(sent.map(|Outgoing { to, message }| MemberCommand::Send {
             to,
             packet: Packet::Set(message),
         }));
     }
 
     /// Reports every view that the replica enters, once.
-    fn observe_view(&mut self, now: Instant, out: &mut Vec<ReplicaCommand>) {
+    fn observe_view(&mut self, now: Instant, out: &mut Vec<MemberCommand>) {
         let entered = self.protocol.entered();
         if entered.is_none() || entered == self.last_observed_view {
             return;
@@ -128,7 +128,7 @@ impl AgreeingReplica {
                 .with_node(self.node)
                 .with_value(f64::from(view))
                 .with_note(epoch.0.to_string());
-            out.push(ReplicaCommand::Observe(observation));
+            out.push(MemberCommand::Observe(observation));
         }
     }
 }
@@ -154,16 +154,16 @@ fn items_to_compute(message: &Message) -> Option<impl Iterator<Item = &Item>> {
 }
 
 impl Machine for AgreeingReplica {
-    type Event = ReplicaEvent;
-    type Command = ReplicaCommand;
+    type Event = MemberEvent;
+    type Command = MemberCommand;
 
-    fn handle(&mut self, now: Instant, event: ReplicaEvent, out: &mut Vec<ReplicaCommand>) {
+    fn handle(&mut self, now: Instant, event: MemberEvent, out: &mut Vec<MemberCommand>) {
         let (from, packet) = match event {
-            ReplicaEvent::Packet { from, packet } => (from, packet),
-            ReplicaEvent::Called { .. } => return,
-            ReplicaEvent::Corrupt(corrupt) => return self.protocol.corrupt(corrupt),
-            ReplicaEvent::SpinDone { .. } => return,
-            ReplicaEvent::PeerLost { node } => {
+            MemberEvent::Packet { from, packet } => (from, packet),
+            MemberEvent::Called { .. } => return,
+            MemberEvent::Corrupt(corrupt) => return self.protocol.corrupt(corrupt),
+            MemberEvent::SpinDone { .. } => return,
+            MemberEvent::PeerLost { node } => {
                 self.protocol.peer_lost(now, node, &mut self.outgoing);
                 self.flush_outgoing(out);
                 self.observe_view(now, out);
@@ -177,7 +177,7 @@ impl Machine for AgreeingReplica {
                     self.announced = self.announced.max(record.epoch);
                 }
                 if let Err(error) = self.protocol.configure(now, &record, &mut self.outgoing) {
-                    out.push(ReplicaCommand::Observe(
+                    out.push(MemberCommand::Observe(
                         Observation::new(now, Step::CertificateRefused)
                             .with_node(self.node)
                             .with_note(error.to_string()),
@@ -185,7 +185,7 @@ impl Machine for AgreeingReplica {
                 }
                 self.flush_outgoing(out);
             }
-            Packet::Query(query) if from == NodeId::Control => out.push(ReplicaCommand::Send {
+            Packet::Query(query) if from == NodeId::Control => out.push(MemberCommand::Send {
                 to: from,
                 packet: Packet::Status(Box::new(MemberStatus {
                     asked_at: query.asked_at,
@@ -212,7 +212,7 @@ impl Machine for AgreeingReplica {
         self.observe_view(now, out);
     }
 
-    fn wake(&mut self, now: Instant, out: &mut Vec<ReplicaCommand>) {
+    fn wake(&mut self, now: Instant, out: &mut Vec<MemberCommand>) {
         while self.held.front().is_some_and(|held| held.until <= now) {
             if let Some(HeldMessage { from, message, .. }) = self.held.pop_front() {
                 self.deliver(now, from, message, out);

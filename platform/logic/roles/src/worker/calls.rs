@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tally_model::{Failure, Instant, Outcome, TaskId, TaskMessage};
 
-use super::{TaskDurations, WorkerCommand, WorkerRole, to_control};
+use super::{TaskDurations, WorkerRole, to_control};
+use crate::member::MemberCommand;
 use crate::packet::{CallOutput, Packet, TaskDone};
 
 /// A call that ran to its end, or until its time was over.
@@ -28,9 +29,9 @@ impl Execution {
 
 impl WorkerRole {
     /// Starts a call here and at the replicas. A replica that misses the packet runs the call when it is proposed.
-    pub(super) fn start_call(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
+    pub(super) fn start_call(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<MemberCommand>) {
         self.announce_to_replicas(&task, out);
-        out.push(WorkerCommand::Call(task.job.clone()));
+        out.push(MemberCommand::Call(task.job.clone()));
         self.calls.insert(task.job.task, (now, task));
     }
 
@@ -41,7 +42,7 @@ impl WorkerRole {
         now: Instant,
         id: TaskId,
         execution: Option<Execution>,
-        out: &mut Vec<WorkerCommand>,
+        out: &mut Vec<MemberCommand>,
     ) {
         let Some((arrived, task)) = self.calls.remove(&id) else {
             return;

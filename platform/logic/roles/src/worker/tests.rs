@@ -1,5 +1,6 @@
 //! A worker with its replicas in memory; time moves only when nothing else can happen.
 
+use crate::member::{MemberCommand, MemberEvent};
 use tally_consensus::{ClientEvent, Verifier};
 use tally_model::{FaultType, Layer, Member, Operation, RequestId, SetId, Work, WorkDistribution, WorkKind};
 
@@ -153,11 +154,11 @@ fn slots_share_one_cpu() {
     for number in 1..=3 {
         worker.on_assign(Instant::ZERO, task(number), &mut out);
     }
-    assert!(matches!(out[..], [WorkerCommand::Spin { .. }]), "{out:?}");
+    assert!(matches!(out[..], [MemberCommand::Spin { .. }]), "{out:?}");
 
     worker.on_spin_done(Instant::ZERO, task(1).job.task, &mut out);
     assert!(
-        matches!(out[1..], [WorkerCommand::Send { .. }, WorkerCommand::Spin { .. }]),
+        matches!(out[1..], [MemberCommand::Send { .. }, MemberCommand::Spin { .. }]),
         "{out:?}"
     );
 }
@@ -213,7 +214,7 @@ fn spinning_is_left_to_the_driver_one_task_at_a_time() {
     assert_eq!(set.spins, [(task(1).job.task, Duration::from_millis(20))]);
     for (number, spins, done) in [(2, 1, 0), (1, 2, 1), (1, 2, 1), (2, 2, 2)] {
         let mut out = Vec::new();
-        let event = WorkerEvent::SpinDone {
+        let event = MemberEvent::SpinDone {
             task: task(number).job.task,
         };
         set.worker.handle(set.now, event, &mut out);
@@ -250,7 +251,7 @@ fn a_whole_expression_is_worked_and_computed_at_once() {
     let task = tasks[0].job.task;
     assert_eq!(set.spins, [(task, Duration::from_millis(40))]);
     let mut out = Vec::new();
-    let spun = WorkerEvent::SpinDone { task };
+    let spun = MemberEvent::SpinDone { task };
     set.worker.handle(set.now, spun.clone(), &mut out);
     set.worker.handle(set.now, spun, &mut out);
     set.execute_worker(out);

@@ -7,7 +7,8 @@ use tally_model::{
 };
 
 use super::*;
-use crate::worker::{WorkerCommand, WorkerEvent, WorkerRole};
+use crate::member::{MemberCommand, MemberEvent};
+use crate::worker::WorkerRole;
 
 const SET: SetId = SetId {
     layer: Layer::Mul,
@@ -113,9 +114,9 @@ impl Set {
                             self.done.push((done.job.task.request.0, done.outcome));
                         }
                     }
-                    NodeId::Worker(_) => self.work(Some(WorkerEvent::Packet { from, packet })),
+                    NodeId::Worker(_) => self.work(Some(MemberEvent::Packet { from, packet })),
                     NodeId::Replica(_, index) => {
-                        let event = ReplicaEvent::Packet { from, packet };
+                        let event = MemberEvent::Packet { from, packet };
                         self.drive(usize::from(index), Some(Event::Replica(event)));
                     }
                 }
@@ -132,14 +133,14 @@ impl Set {
         self.now = end;
     }
 
-    fn work(&mut self, event: Option<WorkerEvent>) {
+    fn work(&mut self, event: Option<MemberEvent>) {
         let mut out = Vec::new();
         match event {
             Some(event) => self.worker.handle(self.now, event, &mut out),
             None => self.worker.wake(self.now, &mut out),
         }
         for command in out {
-            if let WorkerCommand::Send { to, packet } = command {
+            if let MemberCommand::Send { to, packet } = command {
                 self.in_flight.push_back((WORKER, to, packet));
             }
         }
@@ -153,12 +154,12 @@ impl Set {
         }
         for command in out {
             match command {
-                Command::Replica(ReplicaCommand::Send { to, packet }) => {
+                Command::Replica(MemberCommand::Send { to, packet }) => {
                     let from = NodeId::Replica(SET, index as u8);
                     self.in_flight.push_back((from, to, packet));
                 }
                 Command::Replica(
-                    ReplicaCommand::Observe(_) | ReplicaCommand::Spin { .. } | ReplicaCommand::Call(_),
+                    MemberCommand::Observe(_) | MemberCommand::Spin { .. } | MemberCommand::Call(_),
                 ) => {}
                 Command::Report(report) => self.report = Some(report),
             }

@@ -6,8 +6,9 @@ use tally_consensus::Keys;
 use tally_model::{Epoch, Layer, Machine, NodeId, Protocol, QueueName, SetRecord, SetState};
 
 use super::bench::Bench;
+use crate::member::{MemberCommand, MemberEvent};
 use crate::packet::{MemberStatus, Packet, Query};
-use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
+use crate::replica::ReplicaRole;
 use crate::scheduler::{Command, Event};
 
 /// The default `probe_interval`.
@@ -131,7 +132,7 @@ impl Stalled {
         for packet in records.map(Packet::Configure).chain([query]) {
             replica.handle(
                 self.bench.now,
-                ReplicaEvent::Packet {
+                MemberEvent::Packet {
                     from: NodeId::Control,
                     packet,
                 },
@@ -139,7 +140,7 @@ impl Stalled {
             );
         }
         match out.pop() {
-            Some(ReplicaCommand::Send {
+            Some(MemberCommand::Send {
                 packet: Packet::Status(status),
                 ..
             }) => *status,

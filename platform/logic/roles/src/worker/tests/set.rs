@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use tally_model::{Epoch, FaultEvent, SetState};
 
 use super::*;
-use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
+use crate::member::{MemberCommand, MemberEvent};
+use crate::replica::ReplicaRole;
 
 pub(super) struct Set {
     pub(super) now: Instant,
@@ -120,14 +121,14 @@ impl Set {
             NodeId::Worker(_) => {
                 let mut out = Vec::new();
                 self.worker
-                    .handle(self.now, WorkerEvent::Packet { from, packet }, &mut out);
+                    .handle(self.now, MemberEvent::Packet { from, packet }, &mut out);
                 self.execute_worker(out);
             }
             NodeId::Replica(_, index) => {
                 let mut out = Vec::new();
                 self.replicas[usize::from(index)].handle(
                     self.now,
-                    ReplicaEvent::Packet { from, packet },
+                    MemberEvent::Packet { from, packet },
                     &mut out,
                 );
                 self.execute_replica(index, out);
@@ -135,33 +136,33 @@ impl Set {
         }
     }
 
-    pub(super) fn execute_worker(&mut self, out: Vec<WorkerCommand>) {
+    pub(super) fn execute_worker(&mut self, out: Vec<MemberCommand>) {
         for command in out {
             match command {
-                WorkerCommand::Send {
+                MemberCommand::Send {
                     packet: Packet::Assign(_),
                     ..
                 } if self.loses_announcements => {}
-                WorkerCommand::Send { to, packet } => {
+                MemberCommand::Send { to, packet } => {
                     self.in_flight.push_back((WORKER, to, packet));
                 }
-                WorkerCommand::Call(_) => unreachable!(),
-                WorkerCommand::Spin { task, duration } => self.spins.push((task, duration)),
-                WorkerCommand::Observe(observation) => self.observed.push(observation),
+                MemberCommand::Call(_) => unreachable!(),
+                MemberCommand::Spin { task, duration } => self.spins.push((task, duration)),
+                MemberCommand::Observe(observation) => self.observed.push(observation),
             }
         }
     }
 
-    pub(super) fn execute_replica(&mut self, index: u8, out: Vec<ReplicaCommand>) {
+    pub(super) fn execute_replica(&mut self, index: u8, out: Vec<MemberCommand>) {
         for command in out {
             match command {
-                ReplicaCommand::Send { .. } if self.mute.contains(&index) => {}
-                ReplicaCommand::Send { to, packet } => {
+                MemberCommand::Send { .. } if self.mute.contains(&index) => {}
+                MemberCommand::Send { to, packet } => {
                     self.in_flight.push_back((replica_node(index), to, packet));
                 }
-                ReplicaCommand::Call(_) => unreachable!(),
-                ReplicaCommand::Spin { task, duration } => self.spins.push((task, duration)),
-                ReplicaCommand::Observe(observation) => self.observed.push(observation),
+                MemberCommand::Call(_) => unreachable!(),
+                MemberCommand::Spin { task, duration } => self.spins.push((task, duration)),
+                MemberCommand::Observe(observation) => self.observed.push(observation),
             }
         }
     }
