@@ -227,15 +227,10 @@ impl Replica for CollectReplica {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         let own_epoch = self.membership.as_ref().map(Membership::epoch);
-        let result = if Some(message.set) != self.signer.identity.node.set() {
-            Err(Refusal::OtherSet)
-        } else if own_epoch.is_none_or(|own_epoch| message.epoch > own_epoch) {
-            self.early.push(from, message)
-        } else if own_epoch.is_some_and(|own_epoch| message.epoch < own_epoch) {
-            Err(Refusal::OtherEpoch)
-        } else {
-            self.dispatch(now, message, out)
-        };
+        let admitted = self
+            .early
+            .admit(self.signer.identity.node.set(), own_epoch, from, message);
+        let result = admitted.and_then(|due| due.map_or(Ok(()), |message| self.dispatch(now, message, out)));
         if let Err(refusal) = result {
             *self.refused.entry(refusal).or_default() += 1;
         }

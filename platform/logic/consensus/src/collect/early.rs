@@ -1,7 +1,7 @@
 //! Buffers messages that arrive ahead of their *epoch*, the version of the set's membership. Members learn of a new
 //! epoch at different times, so a peer may use it before this member knows its keys.
 
-use tally_model::{Epoch, NodeId};
+use tally_model::{Epoch, NodeId, SetId};
 
 use crate::message::Message;
 use crate::replica::Refusal;
@@ -21,6 +21,22 @@ impl EarlyMessages {
         }
         self.0.push((from, message));
         Ok(())
+    }
+
+    /// Returns a message that is for a member of `own_set` in `own_epoch`, and keeps one of a later epoch.
+    pub(crate) fn admit(
+        &mut self,
+        own_set: Option<SetId>,
+        own_epoch: Option<Epoch>,
+        from: NodeId,
+        message: Message,
+    ) -> Result<Option<Message>, Refusal> {
+        match own_epoch {
+            _ if Some(message.set) != own_set => Err(Refusal::OtherSet),
+            Some(own_epoch) if message.epoch == own_epoch => Ok(Some(message)),
+            Some(own_epoch) if message.epoch < own_epoch => Err(Refusal::OtherEpoch),
+            _ => self.push(from, message).map(|()| None),
+        }
     }
 
     /// Removes and returns the messages for `epoch`, in order of arrival, and discards those of earlier epochs.

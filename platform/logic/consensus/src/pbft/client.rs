@@ -338,15 +338,10 @@ impl crate::Client for Client {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ClientEvent>) {
         let current = self.membership.as_ref().map(|current| current.epoch());
-        let result = if Some(message.set) != self.identity.node.set() {
-            Err(Refusal::OtherSet)
-        } else if current.is_none_or(|current| message.epoch > current) {
-            self.early_messages.push(from, message)
-        } else if current.is_some_and(|current| message.epoch < current) {
-            Err(Refusal::OtherEpoch)
-        } else {
-            self.dispatch(now, message, out)
-        };
+        let admitted = self
+            .early_messages
+            .admit(self.identity.node.set(), current, from, message);
+        let result = admitted.and_then(|due| due.map_or(Ok(()), |message| self.dispatch(now, message, out)));
         if let Err(refusal) = result {
             *self.refused.entry(refusal).or_default() += 1;
         }
