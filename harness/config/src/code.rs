@@ -10,7 +10,7 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0201", "The table has no such key. Unknown keys are errors, because a misspelled `trails = 10` would otherwise silently run one trial."),
     ("F0202", "A required key is missing. Which keys are required can depend on others: `pattern = \"burst\"` needs `base`, `peak`, `at` and `for`."),
     ("F0203", "A value has the wrong type, such as a number in place of a string. Durations, rates and sizes are strings with a unit: `\"250ms\"`, `\"400/s\"`, `\"64KiB\"`."),
-    ("F0204", "A quantity has no unit, or the wrong one. Durations: ns, us, ms, s, m, h. Rates: /s, /m, /h. Sizes: B, kB, MB, KiB, MiB, GiB."),
+    ("F0204", "A quantity has no unit, or the wrong one. Durations: ns, us, ms, s, m, h. Rates: /s, /m, /h. Sizes: B, kB, MB, GB, KiB, MiB, GiB."),
     ("F0205", "A value is out of bounds. Every value has bounds, so that a typo cannot start a million processes."),
     ("F0206", "A value is not one of the allowed names. The help line shows the closest one, or all of them."),
     ("F0207", "Tally does not have this key or value, although other tools do. The help line says what to use instead."),
