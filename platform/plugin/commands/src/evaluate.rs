@@ -3,6 +3,7 @@
 //! The report has a section for each topic, such as bursts or recovery. A topic compares several configurations, its
 //! arms. The venue is where they run: in the simulation, as local processes, or on a cluster.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::evaluation::{
@@ -10,7 +11,7 @@ use crate::evaluation::{
 };
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
-use tally_platform_reports::{Evaluation, Venue, evaluation_summary};
+use tally_platform_reports::{Evaluation, EvaluationSection, Venue, evaluation_summary};
 use tally_platform_target::Location;
 use tally_platform_target::deploy::{Arm, Bundle, ClusterTarget};
 use tally_runner::run::{Interrupt, Settings};
@@ -186,6 +187,12 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
         "report: {} (Markdown: README.md beside it)",
         page.display()
     ));
+    for section in &evaluation.sections {
+        let trials = section.arms.first().map_or(0, |arm| arm.runs.len());
+        for line in explain_inconclusive(section.name, trials, &inconclusive_trials(section)) {
+            output.line(&line);
+        }
+    }
     // The "lies" are the wrong results that the recovery topic makes a worker return. A baseline has no replicas to
     // mask them, so they are expected there and do not affect the exit code.
     output.line(&format!(
@@ -205,6 +212,52 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
     });
     output.document(&json!({ "exit_code": exit.code(), "page": page, "topics": topics.collect::<Value>() }));
     exit
+}
+
+/// A trial of which Tally could not tell whether it passed.
+struct InconclusiveTrial<'a> {
+    arm: &'a str,
+    seed: u64,
+    /// The summary of its run, which gives the reason.
+    sentence: &'a str,
+    directory: &'a Path,
+}
+
+fn inconclusive_trials(section: &EvaluationSection) -> Vec<InconclusiveTrial<'_>> {
+    let runs = section
+        .arms
+        .iter()
+        .flat_map(|arm| arm.runs.iter().map(move |run| (arm, run)));
+    runs.filter(|(_, run)| run.report.exit_code == Exit::Inconclusive.code())
+        .map(|(arm, run)| InconclusiveTrial {
+            arm: &arm.label,
+            seed: run.seed,
+            sentence: &run.report.sentence,
+            directory: &run.directory,
+        })
+        .collect()
+}
+
+/// Why trials of a topic were inconclusive, and how to make up for them. Each arm has had `trials_per_arm`.
+fn explain_inconclusive(topic: &str, trials_per_arm: usize, trials: &[InconclusiveTrial<'_>]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for trial in trials {
+        lines.push(format!(
+            "{topic}: the trial of {} with seed {} is inconclusive. {}",
+            trial.arm, trial.seed, trial.sentence
+        ));
+        lines.push(format!("  its report is in {}", trial.directory.display()));
+    }
+    // The trials of a pair share their seed, and one more pair makes up for all of them.
+    let pairs: BTreeSet<u64> = trials.iter().map(|trial| trial.seed).collect();
+    if !pairs.is_empty() {
+        lines.push(format!(
+            "  A busy machine is a common cause. To add trials, run the command on an idle one with `--trials {}`, and \
+             `--only {topic}` as its only topic. Finished trials stay, and so does their exit code.",
+            trials_per_arm + pairs.len()
+        ));
+    }
+    lines
 }
 
 /// The command that repeats this report.
@@ -230,4 +283,30 @@ fn reproduction_command(args: &Evaluate) -> String {
         command.push_str(&format!(" --out {output_dir}"));
     }
     command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_inconclusive_trial_is_named_with_its_reason_and_a_remedy() {
+        assert!(explain_inconclusive("quorum", 6, &[]).is_empty());
+
+        let trials = [("kubelet", 4), ("pbft", 4), ("pbft", 5)].map(|(arm, seed)| InconclusiveTrial {
+            arm,
+            seed,
+            sentence: "No kill was confirmed.",
+            directory: Path::new("runs/a"),
+        });
+        let text = explain_inconclusive("quorum", 6, &trials).join("\n");
+        for part in [
+            "quorum: the trial of pbft with seed 5 is inconclusive. No kill was confirmed.",
+            "runs/a",
+            "`--trials 8`",
+            "`--only quorum`",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
 }
