@@ -149,7 +149,7 @@ fn local_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Re
 fn cluster_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
     experiment.faults.iter().filter_map(|fault| {
         let what = match MemberSelector::of(&fault.selector).and_then(|members| members.part) {
-            Some(part) => format!("a {part} of its own"),
+            Some(part) => format!("a separate {part}"),
             None if CLUSTER_ONLY.contains(&fault.kind.info().needs) => {
                 format!("kind `{}`", fault.kind.name())
             }

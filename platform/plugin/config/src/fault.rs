@@ -62,12 +62,18 @@ const OPERATIONS: Kind = Kind::Choice {
     aliases: &[("+", "add"), ("-", "sub"), ("*", "mul"), ("/", "div")],
     instead: &[],
 };
+/// The `part` that selects the leader of etcd, and what the fault log calls that victim.
+pub const ETCD: &str = "etcd";
 const PARTS: Kind = Kind::choice(&[
     ("gateway", "Accepts requests and returns their answers."),
     ("scheduler", "Splits expressions and dispatches tasks."),
     ("fleet", "Starts and replaces sets of workers and replicas."),
     ("admin", "Checks the health of all members, and reports faults."),
     ("autoscaler", "Decides how many sets each operation has."),
+    (
+        ETCD,
+        "The member of etcd that leads. It is hit only if it is named.",
+    ),
 ]);
 
 keys! {
@@ -78,7 +84,7 @@ keys! {
         member: Option<String>;
         /// Only sets that take this operation, by its name or its symbol.
         operation: Option<&'static str> = OPERATIONS;
-        /// Which role of the control plane is hit, on a cluster. Default: all of them.
+        /// Which role of the control plane is hit, on a cluster. Default: all but `etcd`.
         part: Option<String> = PARTS;
     }
 }
@@ -251,6 +257,8 @@ impl FaultTarget for Members {
         let (pick, name) = (selector.pick.name(), role_name(role));
         if let Some(member) = member {
             member.to_string()
+        } else if part.as_deref() == Some(ETCD) {
+            "the leader of etcd".to_owned()
         } else if role == FaultType::ControlPlane {
             format!("the {}", part.as_deref().unwrap_or("control plane"))
         } else if let Some(operation) = operation {

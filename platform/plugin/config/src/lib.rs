@@ -13,7 +13,7 @@ mod plugin;
 mod settings;
 
 pub use experiment::{FunctionOptions, PlatformExperiment, Variable};
-pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector, drain_on_shared_pool};
+pub use fault::{CLUSTER_ONLY, Clock, Corrupt, ETCD, LOCAL_ONLY, Lie, MemberSelector, drain_on_shared_pool};
 pub use functions::{
     CallingExpression, ECHO, calling_expressions, calls_functions, calls_modules, layers_in_use,
     listed_texts, on_demand_layers_in_use,

@@ -9,7 +9,9 @@ mod spread;
 mod timing;
 
 pub use agents::Agents;
-pub use operator::{LOAD_NAMESPACE, LiveFact, LogGaps, Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
+pub use operator::{
+    LOAD_NAMESPACE, LiveFact, LogGaps, Operator, STORE_NAMESPACE, SYSTEM_NAMESPACE, WORKERS_NAMESPACE,
+};
 pub use platform::{NODE_PORT, Options, Platform, Sets};
 pub use tally_kubernetes::NodeInfo;
 pub use tally_platform_kubernetes::{AutoscalerSummary, DeploymentSummary, PodSummary};

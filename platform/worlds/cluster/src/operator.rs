@@ -28,7 +28,7 @@ pub const SYSTEM_NAMESPACE: &str = "tally-system";
 /// The namespace of workers and replicas.
 pub const WORKERS_NAMESPACE: &str = "tally-workers";
 /// The namespace of etcd and the queue server.
-pub(crate) const STORE_NAMESPACE: &str = "tally-store";
+pub const STORE_NAMESPACE: &str = "tally-store";
 /// The namespace of load agents.
 pub const LOAD_NAMESPACE: &str = "tally-load";
 /// Observations kept; a trial has far fewer.

@@ -5,10 +5,12 @@
 //! with its replicas.
 
 mod corrupt;
+mod etcd;
 mod members;
 mod process;
 mod successor;
 mod timers;
+mod tunnel;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -20,6 +22,7 @@ use tally_history::Effect;
 use tally_kubernetes_target::Outage;
 use tally_model::FaultType;
 use tally_platform_cluster::{Operator, PodSummary, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
+use tally_platform_config::ETCD;
 
 use super::victims::{Selection, Victim, current_sets, poll_replacement};
 use process::{container, process};
@@ -63,6 +66,8 @@ pub(super) struct ClusterFault<'a> {
     selection: Selection,
     injection: Injection<'a>,
     targets: Vec<PodVictim>,
+    /// What was observed when the victims were chosen, as clauses for the evidence of the effect.
+    circumstances: Vec<String>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     existing_uids: BTreeSet<String>,
     /// The name of a Kubernetes node; set only for `PodAction::KillNode`.
@@ -89,6 +94,7 @@ impl<'a> ClusterFault<'a> {
             selection,
             injection,
             targets: Vec::new(),
+            circumstances: Vec::new(),
             existing_uids: BTreeSet::new(),
             node_to_kill: None,
             outage: None,
@@ -257,9 +263,27 @@ fn loss_evidence(pods: &[PodSummary], before: &PodSummary) -> Option<String> {
     }
 }
 
+/// Names the platform's pods on a node, all of which are lost with it.
+fn describe_node(pods: &[PodSummary], host: &str) -> String {
+    let on_node = pods
+        .iter()
+        .filter(|pod| !pod.gone && pod.host.as_deref() == Some(host));
+    let names: Vec<String> = on_node
+        .map(|pod| {
+            pod.node
+                .map_or_else(|| pod.component.clone(), |member| member.to_string())
+        })
+        .collect();
+    format!("the node had {}", names.join(", "))
+}
+
 impl Fault for ClusterFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        self.targets = if self.selection.members.role == FaultType::ControlPlane {
+        self.targets = if self.selection.members.part.as_deref() == Some(ETCD) {
+            let (pod, evidence) = etcd::leader(self.operator)?;
+            self.circumstances.push(evidence);
+            vec![PodVictim { pod, member: None }]
+        } else if self.selection.members.role == FaultType::ControlPlane {
             self.control_plane_victims()?
         } else {
             self.member_victims()?
@@ -282,6 +306,8 @@ impl Fault for ClusterFault<'_> {
                     "node {host} is spared, because it runs the API server and receives the load; choose another victim"
                 )));
             }
+            self.circumstances
+                .push(describe_node(&self.operator.pods(), &host));
             self.node_to_kill = Some(host);
         }
         let names = self.targets.iter().map(|target| match &target.member {
@@ -333,7 +359,8 @@ impl Fault for ClusterFault<'_> {
                 .wait_for_pods(EFFECT_TIMEOUT, "the effect", all_lost)
                 .map_err(FaultError::of)?
         };
-        Ok(self.injection.effect(evidence))
+        let clauses = [std::slice::from_ref(&evidence), &self.circumstances].concat();
+        Ok(self.injection.effect(clauses.join("; ")))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use tally_history::{Contract, Effect, FaultRecord, Promises, RecordedKind, Timeline};
 use tally_model::{Layer, NodeId, Observation, SetId, Step};
+use tally_platform_config::ETCD;
 use tally_platform_history::{Operation, PlatformFault as _};
 
 /// What the clients saw, as far as the fault log needs it.
@@ -159,7 +160,9 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
             continue;
         };
         record.symptom = first_symptom(took_effect_at, record, answered, median);
-        if record.hits_control_plane() || record.recorded_kind() == RecordedKind::CpuStress {
+        if record.hits_control_plane() && record.target == ETCD {
+            record.recovered = etcd_recovery(record, took_effect_at, answered);
+        } else if record.hits_control_plane() || record.recorded_kind() == RecordedKind::CpuStress {
             explain_control_plane(record, took_effect_at, observations, answered);
         } else {
             let nodes = victim_nodes(record);
@@ -435,6 +438,23 @@ fn restored_at(
         None if first_time_of(Step::CallAccepted, window.start).is_none() => healed_at,
         None => None,
     }
+}
+
+/// The platform logs no election of etcd, and the restart of a role says nothing about one. But a new request is answered
+/// only if etcd stores its answer, so the first such answer after the symptom shows that etcd has a leader.
+fn etcd_recovery(record: &FaultRecord, took_effect_at: u64, answered: &[Answered]) -> Option<Effect> {
+    let not_before = record
+        .symptom
+        .as_ref()
+        .map_or(took_effect_at, |symptom| symptom.at);
+    let new_requests = answered
+        .iter()
+        .filter(|request| request.intended >= took_effect_at);
+    let answers = new_requests.filter_map(|request| request.done);
+    Some(Effect {
+        at: answers.filter(|done| *done >= not_before).min()?,
+        evidence: "first answer to a new request after the outage".into(),
+    })
 }
 
 /// Fills in detection (a restart) and recovery (the first answer afterwards) for a fault of the control plane or the

@@ -80,6 +80,11 @@ impl Client {
         self.exchange(&request)
     }
 
+    /// `POST path`, without a token.
+    pub(crate) fn post(&mut self, path: &str, body: &[u8]) -> Result<Reply, ClientError> {
+        self.change_function("POST", path, None, body)
+    }
+
     /// A request that changes a function, with the token if there is one.
     ///
     /// # Errors

@@ -37,6 +37,25 @@ fn observation(at: u64, step: Step, node: &str) -> Observation {
     Observation::new(Instant::from_nanos(at), step).with_node(node.parse().unwrap())
 }
 
+/// Neither a role that starts nor the answer to an earlier request shows that etcd has a leader.
+#[test]
+fn etcd_has_recovered_when_a_new_request_is_answered() {
+    let observations = [observation(120, Step::RoleStarted, "control")];
+    let answered = [(10, Some(20)), (90, Some(130)), (110, Some(650))];
+    let answered = answered.map(|(intended, done)| Answered {
+        intended,
+        done,
+        sets: Vec::new(),
+    });
+    let times = |answered: &[Answered]| {
+        let mut records = [fault("control-plane", "etcd")];
+        explain(&mut records, &observations, answered);
+        [&records[0].detected, &records[0].recovered].map(|effect| effect.as_ref().map(|effect| effect.at))
+    };
+    assert_eq!(times(&answered), [None, Some(650)]);
+    assert_eq!(times(&answered[..2]), [None, None]);
+}
+
 /// Observations of other nodes, or from before the fault, explain nothing.
 #[test]
 fn only_later_observations_of_the_victim_count() {
