@@ -4,6 +4,7 @@
 #   up              create or restart the cluster; prints its context and the gateway's address
 #   load IMAGE...   load images from the local Docker daemon onto its nodes
 #   metrics         install metrics-server, which kind's own node image lacks
+#   volumes         provide the volumes of a highly available etcd
 #   address         print the gateway's HOST:PORT
 #   down            delete the cluster; succeeds if there is none
 #
@@ -255,6 +256,7 @@ case $command in
   up) up ;;
   load) load "${arguments[@]}" ;;
   metrics) metrics ;;
+  volumes) provide_volumes ;;
   address) address ;;
   down) if command -v kind >/dev/null && docker info >/dev/null 2>&1; then kind delete cluster --name "$name" >&2; fi ;;
   *) sed -n '2,/^set /{/^set /!s/^# \{0,1\}//p}' "${BASH_SOURCE[0]}" >&2; exit 2 ;;

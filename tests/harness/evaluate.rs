@@ -34,7 +34,27 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
     ] {
         assert!(plan.contains(part), "{plan}");
     }
+    assert!(!plan.contains("lost-node"), "{plan}");
     assert!(!sandbox.path("runs").exists());
+}
+
+#[test]
+fn a_node_is_lost_only_on_kind_and_in_an_evaluation_of_its_own() {
+    let sandbox = Sandbox::new();
+    let plan = |target, only| sandbox.tally(&["evaluate", "--dry-run", "--target", target, "--only", only]);
+    let out = plan("kind", "lost-node").expect(0).out;
+    assert!(
+        out.contains("lost-node: 12 of 12 trials to run (default-manifests, highly-available)"),
+        "{out}"
+    );
+    for (target, only) in [
+        ("sim", "lost-node"),
+        ("kube", "lost-node"),
+        ("kind", "lost-node,card"),
+    ] {
+        let err = plan(target, only).expect(2).err;
+        assert!(err.contains("--target kind --only lost-node`"), "{err}");
+    }
 }
 
 /// All durations here are in virtual time.

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::evaluation::{
-    Remaining, Schedule, TOPICS, Topic, card, check_output_dir, format_estimate, venue_of, write_report_files,
+    Remaining, Schedule, TOPICS, Topic, card, check_output_dir, format_estimate, lost_node, venue_of,
+    write_report_files,
 };
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
@@ -18,7 +19,7 @@ use tally_runner::run::{Interrupt, Settings};
 
 use crate::args::Evaluate;
 use crate::launcher::Platform;
-use crate::on_cluster::{install_for_runs, print_cleanup_hint};
+use crate::on_cluster::{install_for_runs, print_cleanup_hint, selected_cluster};
 use tally_commands::Global;
 
 /// Runs the trials that are still missing, then writes the report.
@@ -28,11 +29,14 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         let selects = |name: &String| {
             name == topic.name || (name == card::NAME && card::TOPIC_NAMES.contains(&topic.name))
         };
-        args.only.is_empty() || args.only.iter().any(selects)
+        (args.only.is_empty() && !topic.loses_node()) || args.only.iter().any(selects)
     };
-    let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = TOPICS
-        .iter()
-        .filter(is_selected)
+    let selected: Vec<&Topic> = TOPICS.iter().filter(is_selected).collect();
+    if let Err(exit) = lost_node::check_selection(&selected, target, output) {
+        return exit;
+    }
+    let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = selected
+        .into_iter()
         .partition(|topic| topic.arms(venue_of(target)).is_some());
     // A topic that cannot run here is skipped, unless the user asked for it by name.
     if let Some(topic) = unavailable.first()
@@ -140,6 +144,10 @@ fn prepare_cluster(
         return Ok(None);
     }
 
+    if required.contains(&Arm::HighlyAvailable) {
+        let cluster = selected_cluster(bundle, &args.target, &args.cluster, output)?;
+        lost_node::check_cluster(&cluster, &reproduction_command(args), output)?;
+    }
     let cluster = install_for_runs(bundle, &args.target, &args.cluster, &required, output)?;
     for (topic, arm) in optional {
         let prepared = arm.prepare(&cluster, &tally_trial::Foreground::new(output.progress()));
@@ -195,8 +203,13 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
     }
     // The "lies" are the wrong results that the recovery topic makes a worker return. A baseline has no replicas to
     // mask them, so they are expected there and do not affect the exit code.
+    let expected = if evaluation.sections.iter().any(EvaluationSection::loses_node) {
+        "the outage of the baseline"
+    } else {
+        "the lies of a baseline"
+    };
     output.line(&format!(
-        "{}  exit {}  (that of the worst trial, not counting the lies of a baseline)",
+        "{}  exit {}  (that of the worst trial, not counting {expected})",
         exit.word(),
         exit.code()
     ));

@@ -8,6 +8,7 @@
 //! replicas to mask that, so its wrong answers are expected and do not decide the exit code.
 
 mod functions;
+pub(crate) mod lost_node;
 mod merge;
 mod topic;
 mod topics;
@@ -34,7 +35,9 @@ pub(crate) use topics::{TOPICS, card};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_OVERHEAD: Duration = Duration::from_secs(30);
-/// The same for local processes.
+/// What a trial that kills a node needs on top: a switch of the manifests, and the return of the node.
+const LOST_NODE_OVERHEAD: Duration = Duration::from_secs(45);
+/// The same as [`POD_OVERHEAD`] for local processes.
 const PROCESS_OVERHEAD: Duration = Duration::from_secs(3);
 /// A guess of how much faster than real time a simulated trial is run, recorded and checked.
 const SIMULATION_SPEED: u32 = 100;
@@ -112,6 +115,7 @@ impl Schedule {
             let per_trial = match venue {
                 Venue::Simulation => load_duration / SIMULATION_SPEED,
                 Venue::Processes => load_duration + PROCESS_OVERHEAD,
+                Venue::Cluster if topic.loses_node() => load_duration + POD_OVERHEAD + LOST_NODE_OVERHEAD,
                 Venue::Cluster => load_duration + POD_OVERHEAD,
             };
             Remaining {
@@ -165,8 +169,13 @@ impl Schedule {
             let is_complete = count_finished_trials(plan, &self.root) == plan.slots().len();
             let is_usable = is_complete && !interrupt.is_set();
             let Some(directory) = result.directory.filter(|_| is_usable) else {
-                // Only the finished comparison tells the baseline's expected wrong answers from a violation.
-                let unfinished_exit = if topic.has_liar() && result.exit == Exit::Unsafe {
+                // Only the finished comparison tells what is expected of the baseline from a violation.
+                let may_be_expected = match result.exit {
+                    Exit::Unsafe => topic.has_liar(),
+                    Exit::Fail => topic.loses_node(),
+                    _ => false,
+                };
+                let unfinished_exit = if may_be_expected {
                     exit.worse(interrupt.exit().unwrap_or(Exit::Inconclusive))
                 } else {
                     worst
@@ -179,6 +188,8 @@ impl Schedule {
                     exit = if result.exit == Exit::Unsafe && topic.has_liar() {
                         // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
                         worst_recovery_exit(exit, &section)
+                    } else if topic.loses_node() && matches!(result.exit, Exit::Fail | Exit::Inconclusive) {
+                        exit.worse(lost_node::worst_exit(plan, &section.arms))
                     } else {
                         worst
                     };

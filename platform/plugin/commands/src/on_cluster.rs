@@ -9,7 +9,7 @@ use tally_output::{Exit, Output};
 use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
 /// The cluster that the flags select, or the exit code after an error.
-fn selected_cluster(
+pub(crate) fn selected_cluster(
     bundle: Bundle,
     target_name: &str,
     args: &ClusterArgs,
@@ -55,6 +55,7 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
     }
     let progress = tally_trial::Foreground::new(output.progress());
     let started = install(&target, &[], rebuild, !args.no_build, &progress)
+        .and_then(|()| deploy::keep_data(&target))
         .and_then(|()| start(&target, platform, Arm::Own, &progress));
     drop(progress);
     match started {

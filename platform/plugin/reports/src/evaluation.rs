@@ -1,6 +1,7 @@
 //! The evaluation: several comparisons of the platform with its Kubernetes baselines, as one report.
 
 mod conditions;
+mod lost_node;
 mod picture;
 mod section;
 

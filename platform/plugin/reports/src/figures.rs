@@ -5,11 +5,12 @@
 
 pub(crate) mod burst;
 pub(crate) mod critical_path;
+pub(crate) mod lost_node;
 
 use std::collections::BTreeMap;
 
 use tally_history::{Function, Metric, RunReader, TrialReader, Window, window_name};
-use tally_model::PlatformConfig;
+use tally_model::{Outcome, PlatformConfig};
 use tally_platform_history::{
     HistoryLine, KIND_TARGET, LayerSample, Operation, PlatformHistory, PlatformScaling,
 };
@@ -57,7 +58,25 @@ const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
 ];
 
 /// The metrics that have a meaning only in some topics.
-const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 6] = [
+const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 9] = [
+    (
+        lost_node::ACCEPTED_WAIT,
+        "longest wait of a request accepted before the kill",
+        Unit::Nanoseconds,
+        lost_node::accepted_wait,
+    ),
+    (
+        lost_node::NEW_WAIT,
+        "longest wait of a new request",
+        Unit::Nanoseconds,
+        lost_node::new_wait,
+    ),
+    (
+        lost_node::IN_FLIGHT,
+        "accepted requests that the kill caught",
+        Unit::Count,
+        lost_node::in_flight,
+    ),
     (
         "warm_pods",
         "pods before the burst",
@@ -156,6 +175,14 @@ pub(crate) fn requests(run: &ComparedRun) -> Option<Vec<Operation>> {
         _ => None,
     });
     Some(requests.collect())
+}
+
+/// When a request got a value or an arithmetic error.
+pub(crate) fn answered_at(request: &Operation) -> Option<u64> {
+    match request.outcome.as_ref()? {
+        Outcome::Error(failure) if !failure.is_deterministic() => None,
+        _ => request.done,
+    }
 }
 
 fn p99(mut values: Vec<u64>) -> Option<f64> {

@@ -21,6 +21,7 @@ pub use evaluation::{
     evaluation_summary,
 };
 pub use figures::evaluation_metrics;
+pub use figures::lost_node::LOST_NODE_METRICS;
 pub use live_hpa::{Agreement, LiveAutoscaler, LiveReconcile, compare_with_model, hpa_text};
 pub use policies::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,

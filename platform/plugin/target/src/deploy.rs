@@ -1,6 +1,8 @@
 //! Creates and removes the platform's objects on a cluster with the scripts of deploy/.
 
+mod annotations;
 mod arm;
+mod availability;
 mod bundle;
 mod conditions;
 mod gateway;
@@ -13,6 +15,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 pub use arm::Arm;
+pub use availability::{LOST_NODE_WORKERS, keep_data, kind_workers};
 pub use bundle::Bundle;
 pub use conditions::are_cpu_weights_off;
 pub(crate) use conditions::kind_conditions;
@@ -62,14 +65,17 @@ impl Deploy {
         Script::new(self.dir.join(path))
     }
 
-    /// Creates or reuses the kind cluster of a target. Installs nothing on this machine.
+    /// Creates or reuses the kind cluster of a target, so that it can run `arms`. Installs nothing on this machine.
     ///
     /// # Errors
     /// The last lines of the script's output.
-    pub fn ensure_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
-        let up = self
+    pub fn ensure_cluster(&self, name: &str, arms: &[Arm], cx: &dyn Context) -> Result<(), String> {
+        let mut up = self
             .script("kind/cluster.sh")
             .args(["up", "--name", name, "--no-install"]);
+        if arms.iter().any(|arm| arm.chooses_availability()) {
+            up = up.env(availability::VARIABLE, "on");
+        }
         up.run(cx).map(|_| ())
     }
 

@@ -16,7 +16,7 @@ pub(crate) struct Evaluate {
     /// Trials of each arm; an interval needs six valid ones [default: 6, and 10 for scaling].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) trials: Option<u32>,
-    /// Only these topics; `card` stands for surge, dependent and quorum. An existing README.md of the report keeps the others.
+    /// Only these topics; `card` stands for surge, dependent and quorum, and `lost-node` runs only if it is named alone. An existing README.md of the report keeps the others.
     #[arg(
         long,
         value_name = "TOPIC,...",

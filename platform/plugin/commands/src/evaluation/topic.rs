@@ -12,7 +12,7 @@ use tally_platform_reports::{OtherBaseline, Venue};
 use tally_runner::comparison::{Arm, ComparisonPlan};
 use tally_runner::run::seed;
 
-/// An arm's label, and the values that it changes. On a cluster, `hpa-queue`, `hpa-cpu` and `kubelet` in a label select Kubernetes objects.
+/// An arm's label, and the values that it changes. On a cluster, a label such as `hpa-queue` or `highly-available` selects Kubernetes objects.
 pub(super) type ArmSpec = (&'static str, &'static [(&'static str, &'static str)]);
 
 /// When the load `surge` of an experiment rises.
@@ -62,6 +62,8 @@ pub(super) enum Question {
     Repair,
     /// The same, also for a member that hangs and one that lies.
     Recovery,
+    /// What clients see when a node of a kind cluster dies.
+    LostNode,
 }
 
 /// A topic's arms at one venue, with the text that introduces them in the report.
@@ -81,6 +83,11 @@ impl Topic {
     /// Whether its baseline is expected to give wrong answers.
     pub(super) fn has_liar(&self) -> bool {
         self.question == Question::Recovery
+    }
+
+    /// Whether it kills a node. It then needs a kind cluster of its own, and runs only if it is asked for alone.
+    pub(crate) fn loses_node(&self) -> bool {
+        self.question == Question::LostNode
     }
 
     pub(super) fn plots_cost(&self) -> bool {

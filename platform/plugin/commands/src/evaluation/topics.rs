@@ -5,6 +5,7 @@
 //! own policies.
 
 pub(crate) mod card;
+mod lost_node;
 
 use tally_platform_reports::OtherBaseline;
 
@@ -458,6 +459,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         ],
         metrics_in_summary: 2,
     },
+    lost_node::LOST_NODE,
 ];
 
 #[cfg(test)]
@@ -515,6 +517,7 @@ mod tests {
             None,
             Some(Sets::Deployed(0)),
             Some(Sets::Deployed(2)),
+            Some(Sets::Managed),
         ];
         assert_eq!(objects.collect::<Vec<_>>(), expected);
     }
@@ -522,7 +525,7 @@ mod tests {
     /// A longer table would be cut in Markdown.
     #[test]
     fn the_summary_has_at_most_forty_rows() {
-        let rows = TOPICS.iter().map(|topic| {
+        let rows = TOPICS.iter().filter(|topic| !topic.loses_node()).map(|topic| {
             let faults = topic.plan(Venue::Cluster, Some(1)).unwrap().experiments[0][0]
                 .faults
                 .len();

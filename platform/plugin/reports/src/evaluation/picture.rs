@@ -3,12 +3,13 @@
 //! It shows one pair of trials. Bursts and syncs come at other times in each pair, so a median over time would erase them.
 
 use tally_history::{Second, window_name};
-use tally_platform_history::LayerSample;
+use tally_platform_history::{LayerSample, Operation};
 use tally_reports::chart::{Chart, Column, LegendEntry, Line, Measure, Point, Style, side_by_side};
 use tally_reports::{Arm, ComparedRun, Error, TrialReport};
 
 use crate::figures::burst::ordered_sets;
 use crate::figures::critical_path::timed_requests;
+use crate::figures::lost_node::has_failed;
 use crate::figures::{platform_config, requests};
 use crate::metrics::events;
 use crate::recovery::{downtimes, is_wrong};
@@ -41,7 +42,8 @@ pub(super) fn typical_pair(arms: &[Arm]) -> usize {
     ratios.get(ratios.len() / 2).map_or(0, |(pair, _)| *pair)
 }
 
-pub(super) fn picture(arms: &[Arm], shows_critical_path: bool) -> Result<Chart, Error> {
+/// The gateway's count of pods is stale while its control plane is down, so a lost node shows failures in their place.
+pub(super) fn picture(arms: &[Arm], shows_critical_path: bool, loses_node: bool) -> Result<Chart, Error> {
     let pair = typical_pair(arms);
     let shown: Vec<(&str, &ComparedRun, &TrialReport)> = arms
         .iter()
@@ -60,7 +62,11 @@ pub(super) fn picture(arms: &[Arm], shows_critical_path: bool) -> Result<Chart, 
 
     let mut measures = vec![
         Measure::Count("load, requests/s"),
-        Measure::Count(if has_faults { "healthy pods" } else { "ready pods" }),
+        Measure::Count(match (loses_node, has_faults) {
+            (true, _) => "failed requests/s",
+            (false, true) => "healthy pods",
+            (false, false) => "ready pods",
+        }),
         Measure::Time("longest wait, by second sent"),
     ];
     measures.extend(has_wrong_answers.then_some(Measure::Count("wrong answers/s")));
@@ -79,10 +85,14 @@ pub(super) fn picture(arms: &[Arm], shows_critical_path: bool) -> Result<Chart, 
             .flatten();
         let mut plots = vec![
             vec![load],
-            orders.into_iter().chain(pods(run, trial)).collect(),
+            if loses_node {
+                count_by_second(run, trial, has_failed).into_iter().collect()
+            } else {
+                orders.into_iter().chain(pods(run, trial)).collect()
+            },
             bound.into_iter().chain([waits]).collect(),
         ];
-        plots.extend(has_wrong_answers.then(|| wrong_answers(run, trial).into_iter().collect()));
+        plots.extend(has_wrong_answers.then(|| count_by_second(run, trial, is_wrong).into_iter().collect()));
         columns.push(Column { label, trial, plots });
     }
 
@@ -92,7 +102,11 @@ pub(super) fn picture(arms: &[Arm], shows_critical_path: bool) -> Result<Chart, 
     ];
     let description = "All arms have the same scales; that of the waits is logarithmic.";
     let chart = Chart::new(
-        "Load, pods and latency over time",
+        if loses_node {
+            "Load, failures and latency over time"
+        } else {
+            "Load, pods and latency over time"
+        },
         description,
         Vec::new(),
         legend.into_iter().flatten().collect(),
@@ -180,9 +194,10 @@ fn longest_critical_paths(run: &ComparedRun, trial: &TrialReport) -> Option<Line
     Some(Line::stepped(CRITICAL_PATH, by_second(seconds)))
 }
 
-fn wrong_answers(run: &ComparedRun, trial: &TrialReport) -> Option<Line> {
+/// The requests for which `counts` holds, by the second in which they were due.
+fn count_by_second(run: &ComparedRun, trial: &TrialReport, counts: fn(&Operation) -> bool) -> Option<Line> {
     let mut seconds = vec![0; trial.summary.seconds.len()];
-    for request in requests(run)?.into_iter().filter(is_wrong) {
+    for request in requests(run)?.into_iter().filter(counts) {
         *seconds.get_mut(second_of(request.intended))? += 1;
     }
     Some(Line::stepped(MEASURED, by_second(seconds.into_iter().map(Some))))

@@ -10,7 +10,9 @@ use tally_reports::{
 };
 
 use super::conditions::CpuWeights;
+use super::lost_node;
 use super::picture::{picture, typical_pair};
+use crate::figures::lost_node::LOST_NODE_METRICS;
 use crate::figures::{compare_paired, difference_row, metric_sentence, show_median};
 use crate::recovery::Recovery;
 use crate::sections::Platform;
@@ -83,11 +85,17 @@ impl EvaluationSection {
         format!("{title}:")
     }
 
+    /// Whether it is about a lost node. Its baseline is then Tally's own platform too.
+    pub fn loses_node(&self) -> bool {
+        self.metric_keys == LOST_NODE_METRICS
+    }
+
     /// Its rows in the summary, which the section does not repeat.
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
         // The weights decide how much a repair disturbs the other pods.
         let title = match CpuWeights::of(&self.arms).filter(|_| !self.recoveries.is_empty()) {
             Some(weights) => format!("{} ({})", self.title, weights.label()),
+            None if self.loses_node() => format!("{}, against {}", self.title, self.baseline),
             None => self.title.to_owned(),
         };
         let mut rows = self.rows(
@@ -109,6 +117,9 @@ impl EvaluationSection {
         }
         if let Some(recovery) = self.recoveries.first() {
             rows.extend(recovery.summary(&title));
+        }
+        if self.loses_node() {
+            rows.extend(lost_node::summary(&format!("{title}: "), &self.arms));
         }
         rows
     }
@@ -143,6 +154,13 @@ impl EvaluationSection {
         let mut sentences = vec![Self::finding_label(self.title)];
         if let Some(recovery) = self.recoveries.first() {
             sentences.extend(recovery.finding(self.situation, self.baseline));
+        } else if self.loses_node() {
+            sentences.extend(lost_node::finding(
+                self.situation,
+                self.baseline,
+                &self.comparison,
+                &self.arms,
+            ));
         } else if let Some(metric) = self
             .metric_keys
             .first()
@@ -212,17 +230,14 @@ impl EvaluationSection {
             }
         }
 
-        for arm in &self.arms {
-            for (pair, run) in (1..).zip(&arm.runs) {
-                let correctness = run
-                    .report
-                    .trials
-                    .first()
-                    .and_then(|trial| trial.correctness.as_ref());
-                let wrong = correctness
-                    .map(|correctness| correctness.wrong.to_string())
-                    .unwrap_or_default();
-                csv += &format!("wrong,{},{pair},{},{wrong}\n", arm.label, run.seed);
+        // Every topic has the wrong answers.
+        let counts = lost_node::COUNTS.into_iter();
+        for (key, _, count) in counts.filter(|(key, ..)| self.loses_node() || *key == "wrong") {
+            for arm in &self.arms {
+                for (pair, run) in (1..).zip(&arm.runs) {
+                    let value = count(run).map(|value| value.to_string()).unwrap_or_default();
+                    csv += &format!("{key},{},{pair},{},{value}\n", arm.label, run.seed);
+                }
             }
         }
         csv
@@ -236,7 +251,11 @@ impl EvaluationSection {
     }
 
     fn picture(&self) -> Result<Chart, Error> {
-        picture(&self.arms, self.metric_keys.contains(&"critical_path_p99"))
+        picture(
+            &self.arms,
+            self.metric_keys.contains(&"critical_path_p99"),
+            self.loses_node(),
+        )
     }
 
     fn medians_table(&self) -> Table {
@@ -312,7 +331,11 @@ impl EvaluationSection {
 
         doc.chart(|| self.picture());
         doc.image(
-            "Load, pods and latency over time, for each arm",
+            if self.loses_node() {
+                "Load, failures and latency over time, for each arm"
+            } else {
+                "Load, pods and latency over time, for each arm"
+            },
             format!("{}.svg", self.name),
         );
         doc.paragraph(format!(
@@ -323,6 +346,9 @@ impl EvaluationSection {
             doc.table(self.medians_table());
         }
         doc.table(self.settings_table());
+        if self.loses_node() {
+            doc.table(lost_node::trials_table(&self.comparison, &self.arms));
+        }
         if self.latency_and_cost().is_some() {
             doc.chart(|| self.cost_chart());
             doc.image(

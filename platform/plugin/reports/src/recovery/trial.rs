@@ -4,13 +4,13 @@
 //! that the fault hit.
 
 use tally_history::{FaultRecord, RunReader, Window};
-use tally_model::{Outcome, Protocol};
+use tally_model::Protocol;
 use tally_platform_history::reference::evaluate;
 use tally_platform_history::{HistoryLine, Operation, PlatformFault, PlatformHistory, PlatformReader as _};
 use tally_reports::{ComparedRun, TrialReport};
 
 use super::repair::Repairs;
-use crate::figures::pod_seconds;
+use crate::figures::{answered_at, pod_seconds};
 
 /// The exit codes of a trial that passed, failed, and was inconclusive.
 const PASS: u8 = 0;
@@ -162,14 +162,6 @@ fn only_lies_got_through(report: &TrialReport, windows: &[WindowResult]) -> bool
     })
 }
 
-/// When a request got a value or an arithmetic error.
-fn answered_at(request: &Operation) -> Option<u64> {
-    match request.outcome.as_ref()? {
-        Outcome::Error(failure) if !failure.is_deterministic() => None,
-        _ => request.done,
-    }
-}
-
 pub(crate) fn is_wrong(request: &Operation) -> bool {
     answered_at(request).is_some() && request.outcome != Some(evaluate(&request.expression))
 }
@@ -200,6 +192,8 @@ fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
 
 #[cfg(test)]
 mod tests {
+    use tally_model::Outcome;
+
     use super::*;
 
     const SPAN: Window = Window { from: 100, to: 200 };

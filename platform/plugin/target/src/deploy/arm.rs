@@ -6,6 +6,8 @@
 use tally_model::{HpaMetric, PlatformConfig, Scaler, WorkKind};
 use tally_platform_cluster::{Sets, WORKERS_NAMESPACE};
 
+use super::annotations::{OVERLAY_ANNOTATION, annotate, annotation};
+use super::availability::{await_nodes, is_overlay_wanted, require_disposable};
 use super::objects::{platform_namespaces, release_metrics_api, require_free_metrics_api};
 use super::{ClusterTarget, DEFAULT_OVERLAY, Deploy, TALLY_SELECTOR, kubectl};
 use tally_core::Context;
@@ -27,6 +29,10 @@ pub enum Arm {
     /// `kubelet`: Deployments with a fixed number of pods: the minimum, or that of `fixed-N` in the arm. Only the kubelet
     /// restarts pods.
     Kubelet,
+    /// `default-manifests`, in the evaluation: as [`Self::Own`], and never with the highly available overlay.
+    DefaultManifests,
+    /// `highly-available`, in the evaluation: as [`Self::Own`], and always with that overlay.
+    HighlyAvailable,
 }
 
 impl Arm {
@@ -37,20 +43,35 @@ impl Arm {
             "hpa-cpu" => Some(Self::HpaCpu),
             "hpa-queue" => Some(Self::HpaQueue),
             "kubelet" => Some(Self::Kubelet),
+            "default-manifests" => Some(Self::DefaultManifests),
+            "highly-available" => Some(Self::HighlyAvailable),
             _ => None,
         });
         baseline.unwrap_or(Self::Own)
     }
 
+    /// Whether the arm itself, and not the user or the cluster, decides on the highly available overlay.
+    pub(super) const fn chooses_availability(self) -> bool {
+        matches!(self, Self::DefaultManifests | Self::HighlyAvailable)
+    }
+
+    /// Whether it runs with that overlay.
+    pub(super) fn is_highly_available(self, target: &ClusterTarget) -> Result<bool, String> {
+        if self.chooses_availability() {
+            return Ok(self == Self::HighlyAvailable);
+        }
+        is_overlay_wanted(target)
+    }
+
     /// Checks that the arm can run on a cluster. Tally's own kind cluster gets metrics-server if the arm needs it.
     ///
     /// # Errors
-    /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
+    /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves; or if the arm
+    /// would delete a user's data.
     pub fn prepare(self, target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
-        if self != Self::Own && is_highly_available(target)? {
-            return Err(NO_HIGHLY_AVAILABLE_ARM.to_owned());
-        }
+        self.overlay(self.is_highly_available(target)?)?;
         match self {
+            Self::DefaultManifests | Self::HighlyAvailable => require_disposable(target),
             Self::Own | Self::Kubelet => Ok(()),
             Self::HpaCpu | Self::HpaCpuSized => provide_resource_metrics(target, cx),
             Self::HpaQueue => require_free_metrics_api(&target.context),
@@ -68,19 +89,22 @@ impl Arm {
         release_metrics_api(&target.context)
     }
 
-    const fn overlay(self) -> &'static str {
-        match self {
-            Self::Own => DEFAULT_OVERLAY,
+    fn overlay(self, is_highly_available: bool) -> Result<&'static str, &'static str> {
+        Ok(match self {
+            Self::Own if is_highly_available => HIGHLY_AVAILABLE_OVERLAY,
+            Self::HighlyAvailable => HIGHLY_AVAILABLE_OVERLAY,
+            Self::Own | Self::DefaultManifests => DEFAULT_OVERLAY,
+            _ if is_highly_available => return Err(NO_HIGHLY_AVAILABLE_ARM),
             // `kubelet` needs only the Deployments of this overlay.
             Self::HpaCpu | Self::HpaCpuSized | Self::Kubelet => "scaling-hpa-cpu",
             Self::HpaQueue => "scaling-hpa-queue",
-        }
+        })
     }
 
     /// What creates the worker pods of a platform in this arm.
     pub fn sets(self, platform: &PlatformConfig) -> Sets {
         match self {
-            Self::Own => Sets::Managed,
+            Self::Own | Self::DefaultManifests | Self::HighlyAvailable => Sets::Managed,
             Self::HpaCpu | Self::HpaCpuSized => Sets::ScaledByCpu {
                 percent: CPU_PERCENT,
                 request_millis: busy_millicores(platform).filter(|_| self == Self::HpaCpuSized),
@@ -130,26 +154,9 @@ fn provide_resource_metrics(target: &ClusterTarget, cx: &dyn Context) -> Result<
         .map_err(|reason| format!("{problem}\n{reason}"))
 }
 
-/// An annotation of the workers' namespace with the overlay that was applied last.
-pub(super) const OVERLAY_ANNOTATION: &str = "tally.dev/overlay";
-
-/// An annotation that the highly available overlay gives the workers' namespace.
-const HIGHLY_AVAILABLE_ANNOTATION: &str = "tally.dev/highly-available";
+const HIGHLY_AVAILABLE_OVERLAY: &str = "highly-available";
 const NO_HIGHLY_AVAILABLE_ARM: &str = "the arms `hpa-cpu`, `hpa-queue` and `kubelet` have no highly available overlay; \
     run them without TALLY_HIGHLY_AVAILABLE, on a cluster that does not have that overlay";
-
-/// Whether to use the highly available overlay: as the user says, or else if the cluster has it.
-pub(super) fn is_highly_available(target: &ClusterTarget) -> Result<bool, String> {
-    match std::env::var("TALLY_HIGHLY_AVAILABLE")
-        .unwrap_or_default()
-        .as_str()
-    {
-        "on" => Ok(true),
-        "off" => Ok(false),
-        "" => Ok(annotation(target, HIGHLY_AVAILABLE_ANNOTATION)? == "on"),
-        other => Err(format!("TALLY_HIGHLY_AVAILABLE is `{other}`: write on or off")),
-    }
-}
 
 impl Deploy {
     /// Creates the objects of an arm unless they exist, and removes those of the previous arm.
@@ -157,14 +164,16 @@ impl Deploy {
     /// # Errors
     /// The last output lines of the script that failed.
     pub fn set_up_arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
-        let overlay = match (is_highly_available(target)?, arm) {
-            (false, _) => arm.overlay(),
-            (true, Arm::Own) => "highly-available",
-            (true, _) => return Err(NO_HIGHLY_AVAILABLE_ARM.to_owned()),
-        };
+        let is_highly_available = arm.is_highly_available(target)?;
+        let overlay = arm.overlay(is_highly_available)?;
+        if arm.chooses_availability() {
+            await_nodes(target, cx)?;
+        }
         if annotation(target, OVERLAY_ANNOTATION)? == overlay {
             return Ok(());
         }
+
+        let kept_annotations = self.make_way(target, is_highly_available, cx)?;
 
         // If the namespace is somebody else's, `apply` refuses.
         if platform_namespaces(&target.context)?.contains(&format!("namespace/{WORKERS_NAMESPACE}")) {
@@ -184,28 +193,9 @@ impl Deploy {
         }
 
         self.apply(target, overlay, cx)?;
+        for (key, value) in kept_annotations {
+            annotate(target, key, &value)?;
+        }
         annotate(target, OVERLAY_ANNOTATION, overlay)
     }
-}
-
-/// Sets an annotation of the workers' namespace.
-pub(super) fn annotate(target: &ClusterTarget, key: &str, value: &str) -> Result<(), String> {
-    let pair = format!("{key}={value}");
-    let annotate = ["annotate", "--overwrite", "namespace", WORKERS_NAMESPACE, &pair];
-    kubectl(&target.context).args(annotate).run_quietly().map(|_| ())
-}
-
-/// An annotation of the workers' namespace; empty if it or the namespace does not exist.
-pub(super) fn annotation(target: &ClusterTarget, key: &str) -> Result<String, String> {
-    // Unescaped, a dot in the key would separate two fields of the path.
-    let path = format!("jsonpath={{.metadata.annotations.{}}}", key.replace('.', "\\."));
-    let get = [
-        "get",
-        "namespace",
-        WORKERS_NAMESPACE,
-        "--ignore-not-found",
-        "--output",
-        &path,
-    ];
-    kubectl(&target.context).args(get).run_quietly()
 }

@@ -15,6 +15,7 @@ const ERROR_LINES: usize = 12;
 pub(super) struct Script {
     program: PathBuf,
     arguments: Vec<String>,
+    variables: Vec<(&'static str, &'static str)>,
 }
 
 impl Script {
@@ -22,11 +23,17 @@ impl Script {
         Self {
             program,
             arguments: Vec::new(),
+            variables: Vec::new(),
         }
     }
 
     pub(super) fn args<'a>(mut self, arguments: impl IntoIterator<Item = &'a str>) -> Self {
         self.arguments.extend(arguments.into_iter().map(str::to_owned));
+        self
+    }
+
+    pub(super) fn env(mut self, name: &'static str, value: &'static str) -> Self {
+        self.variables.push((name, value));
         self
     }
 
@@ -50,6 +57,7 @@ impl Script {
         let command_line = self.command_line();
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
+            .envs(self.variables.iter().copied())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

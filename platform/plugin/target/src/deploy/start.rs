@@ -9,7 +9,8 @@ use std::time::Duration;
 use tally_core::Context;
 use tally_platform_cluster::{Options, Platform, timing_for_pods};
 
-use super::arm::{OVERLAY_ANNOTATION, annotate, annotation, is_highly_available};
+use super::annotations::{OVERLAY_ANNOTATION, PROGRAM_ANNOTATION, annotate, annotation};
+use super::availability::has_overlay;
 use super::{
     Arm, ClusterTarget, Deploy, cluster_scoped_objects, current_exe, find_deploy_directory, gateway,
 };
@@ -22,9 +23,6 @@ const START_TIMEOUT: Duration = Duration::from_mins(4);
 const REMOTE_START_TIMEOUT: Duration = Duration::from_mins(10);
 /// The default `visibility` with standbys: a successor waits this long for the requests that its predecessor held.
 const STANDBY_VISIBILITY: Duration = Duration::from_secs(3);
-
-/// An annotation of the workers' namespace that identifies the binary which last installed the platform on kind.
-const PROGRAM_ANNOTATION: &str = "tally.dev/program";
 
 /// How to get a binary that can run in pods.
 pub const INSTALL_WITH_ROLES: &str =
@@ -66,7 +64,7 @@ pub fn install(
 ) -> Result<(), String> {
     let deploy = Deploy::locate(target.bundle)?;
     if let Some(kind_cluster) = &target.kind_cluster {
-        deploy.ensure_cluster(kind_cluster, cx)?;
+        deploy.ensure_cluster(kind_cluster, arms, cx)?;
     }
     for arm in arms {
         arm.prepare(target, cx)?;
@@ -86,7 +84,16 @@ pub fn install(
         // Another binary may have carried other manifests. Clearing the annotation has them applied again.
         annotate(target, OVERLAY_ANNOTATION, "")?;
     }
-    deploy.set_up_arm(target, Arm::Own, cx)?;
+    // If the arms choose their overlays, the first trial switches, so any switch here could be wasted.
+    let arm = match (
+        arms.iter().any(|arm| arm.chooses_availability()),
+        has_overlay(target)?,
+    ) {
+        (false, _) => Arm::Own,
+        (true, false) => Arm::DefaultManifests,
+        (true, true) => Arm::HighlyAvailable,
+    };
+    deploy.set_up_arm(target, arm, cx)?;
     if has_binary_changed {
         annotate(target, PROGRAM_ANNOTATION, &stamp)?;
     }
@@ -105,7 +112,7 @@ pub fn start(
 ) -> Result<Platform, String> {
     let (timing, mut changed_waits) = timing_for_pods(platform.timing, &platform.stated_timeouts);
     platform.timing = timing;
-    let has_standbys = is_highly_available(target)?;
+    let has_standbys = arm.is_highly_available(target)?;
     let is_visibility_stated = timing.visibility != tally_model::Timing::default().visibility
         || platform.stated_timeouts.iter().any(|key| key == "visibility");
     if has_standbys && !is_visibility_stated {
