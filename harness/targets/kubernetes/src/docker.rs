@@ -10,9 +10,15 @@ use tally_core::FaultError;
 
 /// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
 /// Tally is killed, or after `$2` seconds at the latest. SIGPIPE is ignored, so that a closed output cannot end the script.
+/// A second line reports that something else has started the container meanwhile.
 const OUTAGE_SCRIPT: &str = r#"
 trap '' PIPE
-timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null && echo gone && timeout "$2" cat >/dev/null
+last_start() { timeout 60 docker inspect --format '{{.State.StartedAt}}' "$1"; }
+if before=$(last_start "$1") && timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null; then
+  echo gone
+  timeout "$2" cat >/dev/null
+  [ "$(last_start "$1")" = "$before" ] || echo started
+fi
 tries=0
 until timeout 60 docker start "$1" >/dev/null; do
   tries=$((tries + 1))
@@ -28,6 +34,28 @@ const DOWNTIME_MARGIN: Duration = Duration::from_mins(1);
 pub struct Outage {
     script: Child,
     stdout: Option<BufReader<ChildStdout>>,
+}
+
+/// How an outage has ended. Either way the node runs again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// The node was down until Tally started it.
+    AsPlanned,
+    /// Something else started it before.
+    Early,
+}
+
+impl Ending {
+    /// Checks that the fault was the one that the experiment asks for.
+    ///
+    /// # Errors
+    /// If the service was spared a part of the outage, so that surviving it proves nothing.
+    pub fn require_as_planned(self) -> Result<(), FaultError> {
+        match self {
+            Self::AsPlanned => Ok(()),
+            Self::Early => Err("it ended early, because something else started the node".into()),
+        }
+    }
 }
 
 /// The script in a session of its own, out of reach of Ctrl-C.
@@ -65,11 +93,8 @@ impl Outage {
     /// # Errors
     /// Docker's error message.
     pub fn wait_until_killed(&mut self) -> Result<(), FaultError> {
-        let mut line = String::new();
-        // The script prints one line, and only if the kill succeeded.
-        if let Some(stdout) = &mut self.stdout
-            && stdout.read_line(&mut line).is_ok_and(|bytes| bytes > 0)
-        {
+        // The script prints its first line only if the kill succeeded.
+        if self.next_line().is_some() {
             return Ok(());
         }
         Err(FaultError(format!(
@@ -82,15 +107,26 @@ impl Outage {
     ///
     /// # Errors
     /// If Docker does not start it.
-    pub fn end(mut self) -> Result<(), FaultError> {
+    pub fn end(mut self) -> Result<Ending, FaultError> {
         drop(self.script.stdin.take());
         match self.script.wait() {
-            Ok(status) if status.success() => Ok(()),
+            Ok(status) if status.success() => {
+                let is_early = std::iter::from_fn(|| self.next_line()).any(|line| line == "started");
+                Ok(if is_early {
+                    Ending::Early
+                } else {
+                    Ending::AsPlanned
+                })
+            }
             _ => Err(FaultError(format!(
                 "the node was not started again: {}",
                 self.error_line()
             ))),
         }
+    }
+
+    fn next_line(&mut self) -> Option<String> {
+        self.stdout.as_mut()?.lines().next()?.ok()
     }
 
     /// The first line of the script's error output.
@@ -130,17 +166,15 @@ mod tests {
 
     use super::*;
 
-    /// A folder in which `docker VERB NAME` is `touch VERB NAME`, so that each call leaves a file.
+    /// A folder in which `docker VERB` is `sh VERB`. Each call leaves the file `VERB.done`.
     fn folder(name: &str) -> PathBuf {
         let folder = std::env::temp_dir().join(format!("tally-docker-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
-        let path = std::env::var_os("PATH").unwrap();
-        let touch = std::env::split_paths(&path).map(|place| place.join("touch"));
-        symlink(
-            touch.into_iter().find(|file| file.is_file()).unwrap(),
-            folder.join("docker"),
-        )
-        .unwrap();
+        symlink("/bin/sh", folder.join("docker")).unwrap();
+        for verb in ["kill", "wait", "start"] {
+            std::fs::write(folder.join(verb), format!("touch {verb}.done")).unwrap();
+        }
+        std::fs::write(folder.join("inspect"), "echo 10:00").unwrap();
         folder
     }
 
@@ -159,10 +193,20 @@ mod tests {
         let folder = folder("ends");
         let mut outage = outage(&folder);
         outage.wait_until_killed().unwrap();
-        let did = |what: &str| folder.join(what).exists();
+        let did = |what: &str| folder.join(format!("{what}.done")).exists();
         assert_eq!((did("kill"), did("wait"), did("start")), (true, true, false));
-        outage.end().unwrap();
+        assert_eq!(outage.end().unwrap(), Ending::AsPlanned);
         assert!(did("start"));
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+
+    #[test]
+    fn an_outage_that_something_else_ended_is_not_as_planned() {
+        let folder = folder("early");
+        let mut outage = outage(&folder);
+        outage.wait_until_killed().unwrap();
+        std::fs::write(folder.join("inspect"), "echo 10:01").unwrap();
+        assert!(outage.end().unwrap().require_as_planned().is_err());
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
@@ -178,7 +222,7 @@ mod tests {
             outage.script.stdin.take(),
         ));
         assert!(outage.script.wait().unwrap().success());
-        assert!(folder.join("start").exists());
+        assert!(folder.join("start.done").exists());
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
@@ -186,13 +230,12 @@ mod tests {
     #[test]
     fn a_refusal_is_reported() {
         let folder = folder("refused");
-        // A dangling link, so that `touch` fails.
-        symlink("nowhere/kill", folder.join("kill")).unwrap();
+        std::fs::write(folder.join("kill"), "echo No such container >&2; exit 1").unwrap();
         let mut outage = outage(&folder);
         let FaultError(why) = outage.wait_until_killed().unwrap_err();
-        assert!(why.contains("kill") && why.contains("No such file"), "{why}");
+        assert_eq!(why, "the node was not killed: No such container");
         outage.end().unwrap();
-        assert!(folder.join("start").exists());
+        assert!(folder.join("start.done").exists());
         std::fs::remove_dir_all(&folder).unwrap();
     }
 }

@@ -36,7 +36,7 @@ mod watch;
 
 pub use agents::start_agents;
 pub use change::check_files;
-pub use docker::Outage;
+pub use docker::{Ending, Outage};
 pub use manifest::{autoscaler_spec, mentions_scaled_object};
 pub use permissions::{Permission, permissions, permissions_in_namespace};
 pub use target::{Checked, KubernetesTarget, check, clean_up};

@@ -14,7 +14,7 @@ use tally_kubernetes::watch_named;
 
 use super::pod_loss::{candidate_pods, selected_uids};
 use crate::cluster::Cluster;
-use crate::docker::Outage;
+use crate::docker::{Ending, Outage};
 use crate::restore::Undo;
 use crate::view::WorkloadState;
 
@@ -58,13 +58,13 @@ impl<'a> NodeKill<'a> {
     }
 
     /// Restarts the node if it is down. The outage note stays if that fails.
-    fn end_outage(&mut self) -> Result<(), FaultError> {
+    fn end_outage(&mut self) -> Result<Ending, FaultError> {
         let Some(outage) = self.outage.take() else {
-            return Ok(());
+            return Ok(Ending::AsPlanned);
         };
-        outage.end()?;
+        let ending = outage.end()?;
         self.remove_note();
-        Ok(())
+        Ok(ending)
     }
 
     fn undo(&self) -> Undo {
@@ -203,7 +203,7 @@ impl Fault for NodeKill<'_> {
 
     fn recover(&mut self) -> Result<(), FaultError> {
         self.injection.wait();
-        self.end_outage()
+        self.end_outage()?.require_as_planned()
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {

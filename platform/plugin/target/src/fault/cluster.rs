@@ -372,7 +372,9 @@ impl Fault for ClusterFault<'_> {
         ) {
             std::thread::sleep(self.injection.remaining());
         }
-        self.clean_up()
+        self.outage
+            .take()
+            .map_or(Ok(()), |outage| outage.end()?.require_as_planned())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
@@ -383,7 +385,7 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.outage.take().map_or(Ok(()), Outage::end)
+        self.outage.take().map_or(Ok(()), |outage| outage.end().map(drop))
     }
 }
 
