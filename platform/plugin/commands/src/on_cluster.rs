@@ -174,7 +174,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
         Some(name) if args.delete_cluster => {
             Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress))
         }
-        _ => deploy::remove(&target.context, &progress),
+        _ => deploy::remove_with_data(&target, &progress),
     };
     drop(progress);
     match removed.and_then(|()| ClusterState::forget(&target.context).map_err(|error| error.to_string())) {

@@ -15,11 +15,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 pub use arm::Arm;
-pub use availability::{LOST_NODE_WORKERS, keep_data, kind_workers};
+pub use availability::{LOST_NODE_WORKERS, keep_data, kind_workers, remove_with_data};
 pub use bundle::Bundle;
 pub use conditions::are_cpu_weights_off;
 pub(crate) use conditions::kind_conditions;
-pub use objects::{cluster_scoped_objects, remove};
+pub use objects::cluster_scoped_objects;
 use script::Script;
 pub use start::{INSTALL_WITH_ROLES, can_make_image, install, start};
 pub use target::{ClusterTarget, Flags, resolve};

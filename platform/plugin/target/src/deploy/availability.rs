@@ -91,7 +91,28 @@ pub(super) fn await_nodes(target: &ClusterTarget, cx: &dyn Context) -> Result<()
     kubectl(&target.context).args(wait).run(cx).map(drop)
 }
 
+/// Removes the platform. On Tally's kind cluster, that includes the files that a highly available etcd has on the nodes.
+///
+/// # Errors
+/// If the cluster cannot be reached, or something is left.
+pub fn remove_with_data(target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+    let name = match &target.kind_cluster {
+        Some(name) if has_overlay(target) == Ok(true) => name,
+        _ => return remove(&target.context, cx),
+    };
+    remove(&target.context, cx)?;
+    Deploy::locate(target.bundle)?.provide_empty_volumes(name, cx)
+}
+
 impl Deploy {
+    /// Replaces the volumes that an earlier etcd has released.
+    fn provide_empty_volumes(&self, cluster_name: &str, cx: &dyn Context) -> Result<(), String> {
+        let provide = self
+            .script("kind/cluster.sh")
+            .args(["volumes", "--name", cluster_name]);
+        provide.run(cx).map(drop)
+    }
+
     /// Before an overlay is applied, removes a disposable platform that has the other kind of etcd. Returns the annotations
     /// to set once it has been applied.
     pub(super) fn make_way(
@@ -115,8 +136,7 @@ impl Deploy {
         annotations.push((PROGRAM_ANNOTATION, annotation(target, PROGRAM_ANNOTATION)?));
         remove(&target.context, cx)?;
         if is_highly_available {
-            let provide = self.script("kind/cluster.sh").args(["volumes", "--name", name]);
-            provide.run(cx)?;
+            self.provide_empty_volumes(name, cx)?;
         }
         Ok(annotations)
     }

@@ -92,7 +92,7 @@ pub fn cluster_scoped_objects(context: &str) -> Result<Vec<String>, String> {
 ///
 /// # Errors
 /// What could not be removed.
-pub fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
+pub(super) fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
     release_metrics_api(context)?;
 
     let objects = cluster_scoped_objects(context)?;
