@@ -30,8 +30,12 @@ pub enum Format {
 /// Starts logging to standard error, with the filter in `TALLY_LOG` or else `default_filter`. Only the first call has an effect.
 pub fn init(default_filter: &str, format: Format) {
     // The FUSE library warns of every optional call that a program tries, which would end up in that program's log.
-    let filter = EnvFilter::try_from_env("TALLY_LOG")
-        .unwrap_or_else(|_| EnvFilter::new(format!("{default_filter},fuser=error")));
+    // Kubernetes' client logs each failed call, which its caller retries or reports with more context.
+    let filter = EnvFilter::try_from_env("TALLY_LOG").unwrap_or_else(|_| {
+        EnvFilter::new(format!(
+            "{default_filter},fuser=error,kube_client::client::builder=off"
+        ))
+    });
     let log = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(|| Writer)
