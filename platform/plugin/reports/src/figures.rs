@@ -61,7 +61,7 @@ const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
 const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 9] = [
     (
         lost_node::ACCEPTED_WAIT,
-        "longest wait of a request accepted before the kill",
+        "longest wait of an accepted request",
         Unit::Nanoseconds,
         lost_node::accepted_wait,
     ),

@@ -15,8 +15,8 @@ pub(super) const LOST_NODE: Topic = Topic {
     source: || {
         catalog_entry("kubernetes-lost-node").map_or_else(String::new, |entry| entry.source.to_owned())
     },
-    situation: "When the node of the active scheduler was dead for 45 s",
-    baseline: "Tally's default manifests",
+    situation: "The node of the active scheduler was dead for 45 s",
+    baseline: "the default manifests",
     other_baselines: &[],
     description: "Two PBFT sets answer 10 requests/s of 500 ms each, on a kind cluster with four workers. The node of the \
         active scheduler is killed with whatever else runs there, and started again after 45 s. Both arms are Tally's \
@@ -26,8 +26,10 @@ pub(super) const LOST_NODE: Topic = Topic {
         which is never killed.",
     cluster_arms: Some(Arms {
         all: &[("default-manifests", SCHEDULER), ("highly-available", SCHEDULER)],
-        description: "A request that fails or is refused counts as waiting until a later one is answered. The baseline is \
-            expected to miss the experiment's limits on latency and success rate, which does not affect the exit code.",
+        description: "An accepted request is one that had been accepted, but not answered, when the node was killed; all \
+            later ones are new. One that fails or is refused counts as waiting until a later one is answered. The \
+            baseline is expected to miss the experiment's limits on latency and success rate, which does \
+            not affect the exit code.",
     }),
     modelled_arms: None,
     default_trials: TRIALS,
