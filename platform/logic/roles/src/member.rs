@@ -1,11 +1,29 @@
 //! The events and commands of workers and replicas, which share one driver.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tally_model::{Job, NodeId, Observation, TaskId};
+use tally_model::{Failure, Job, NodeId, Observation, Outcome, TaskId};
 
-use crate::packet::Packet;
-use crate::worker::Execution;
+use crate::packet::{CallOutput, Packet};
+
+/// A call that ran to its end, or until its time was over.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Execution {
+    /// Its result, or the function's failure.
+    pub outcome: Arc<Outcome>,
+    /// How long the function ran.
+    pub worked: Duration,
+    /// Its response and its log, if it has either.
+    pub output: Option<Arc<CallOutput>>,
+}
+
+impl Execution {
+    /// Whether the call exceeded its time limit. A faster member may finish it, so no member may vote for this outcome.
+    pub fn is_out_of_time(&self) -> bool {
+        *self.outcome == Outcome::Error(Failure::Deadline)
+    }
+}
 
 /// The events that a member handles.
 #[derive(Clone, Debug, PartialEq, Eq)]

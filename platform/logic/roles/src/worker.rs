@@ -31,7 +31,6 @@ mod service;
 #[cfg(test)]
 mod tests;
 
-pub use calls::Execution;
 pub use service::service_time;
 pub(crate) use service::{longest_service, replica_service};
 

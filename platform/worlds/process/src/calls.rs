@@ -14,8 +14,8 @@ use tally_consensus::Message;
 use tally_expression::Call;
 use tally_model::{Job, NodeId, Outcome};
 use tally_ports::Transport;
+use tally_roles::member::Execution;
 use tally_roles::packet::{CallOutput, Packet};
-use tally_roles::worker::Execution;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use crate::guests::Guests;

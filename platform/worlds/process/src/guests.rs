@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use tally_expression::Call;
 use tally_model::function::{CALLS_PER_MEMBER, CALLS_PER_MODULE};
+use tally_roles::member::Execution;
 use tally_roles::packet::CallOutput;
-use tally_roles::worker::Execution;
 use tally_wasm::{Completion, Program};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

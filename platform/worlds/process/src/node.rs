@@ -13,9 +13,9 @@ use tally_grpc::{ByzantineSwitch, Identity, NodeServer, StreamEvent, Streams, he
 use tally_model::{Job, Machine, NodeId, Observation, PlatformConfig, SetRecord, TaskId};
 use tally_ports::{Clock, Transport};
 use tally_roles::lies::replica::{self, ByzantineReplica, LieSpec};
-use tally_roles::member::{MemberCommand, MemberEvent};
+use tally_roles::member::{Execution, MemberCommand, MemberEvent};
 use tally_roles::packet::Packet;
-use tally_roles::worker::{Execution, WorkerRole};
+use tally_roles::worker::WorkerRole;
 use tally_runtime::{Inbox, SystemClock, drive, inbox};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};

@@ -1,31 +1,10 @@
 //! A worker's calls of users' functions, which its driver runs.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use tally_model::{Failure, Instant, Outcome, TaskId, TaskMessage};
 
 use super::{TaskDurations, WorkerRole, to_control};
-use crate::member::MemberCommand;
-use crate::packet::{CallOutput, Packet, TaskDone};
-
-/// A call that ran to its end, or until its time was over.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Execution {
-    /// Its result, or the function's failure.
-    pub outcome: Arc<Outcome>,
-    /// How long the function ran.
-    pub worked: Duration,
-    /// Its response and its log, if it has either.
-    pub output: Option<Arc<CallOutput>>,
-}
-
-impl Execution {
-    /// Whether the call exceeded its time limit. A faster member may finish it, so no member may vote for this outcome.
-    pub fn is_out_of_time(&self) -> bool {
-        *self.outcome == Outcome::Error(Failure::Deadline)
-    }
-}
+use crate::member::{Execution, MemberCommand};
+use crate::packet::{Packet, TaskDone};
 
 impl WorkerRole {
     /// Starts a call here and at the replicas. A replica that misses the packet runs the call when it is proposed.
