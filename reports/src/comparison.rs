@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use tally_history::Extra;
 
-use crate::metric::MetricResult;
+use crate::metric::{Difference, MetricResult};
 use crate::statistics::Interval;
 use crate::table::{Layout, Table, Text};
 use crate::verdict::Verdict;
@@ -186,7 +186,7 @@ impl Comparison {
             difference
                 .map(|found| metric.show_difference(found))
                 .unwrap_or_default(),
-            difference.map(|found| found.verdict.text()).unwrap_or_default(),
+            difference.map(Difference::verdict_text).unwrap_or_default(),
         ])
     }
 

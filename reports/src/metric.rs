@@ -158,17 +158,6 @@ pub enum Significance {
     CannotTell,
 }
 
-impl Significance {
-    pub(crate) fn text(self) -> Text {
-        match self {
-            Self::Better => Text::badge(Tone::Good, "better"),
-            Self::Worse => Text::badge(Tone::Bad, "worse"),
-            Self::NoDifferenceShown => "no difference shown".into(),
-            Self::CannotTell => "cannot tell".into(),
-        }
-    }
-}
-
 /// A value per arm and trial; none where it was not observed.
 pub(crate) type Values = Vec<Vec<Option<f64>>>;
 
@@ -195,6 +184,29 @@ pub struct Difference {
     pub trials: usize,
     /// What the interval shows.
     pub verdict: Significance,
+}
+
+impl Difference {
+    pub(crate) fn verdict_text(&self) -> Text {
+        match self.verdict {
+            Significance::Better => Text::badge(Tone::Good, "better"),
+            Significance::Worse => Text::badge(Tone::Bad, "worse"),
+            Significance::NoDifferenceShown => self.undecided_text().into(),
+            Significance::CannotTell => "cannot tell".into(),
+        }
+    }
+
+    /// For an interval that reaches into the noise. If it excludes zero, "no difference" could hide a large one.
+    pub(crate) fn undecided_text(&self) -> String {
+        // Equal sums can differ by this much.
+        const ROUNDING_ERROR: f64 = 1e-9;
+        let direction = match self.interval {
+            Some(interval) if interval.low > ROUNDING_ERROR => "higher",
+            Some(interval) if interval.high < -ROUNDING_ERROR => "lower",
+            _ => return "no difference shown".to_owned(),
+        };
+        format!("{direction}, maybe within {} %", unit::digits(NOISE * 100.0))
+    }
 }
 
 /// One metric on all arms.
@@ -428,6 +440,21 @@ mod tests {
     }
 
     const SIX: [f64; 6] = [100.0, 130.0, 90.0, 110.0, 105.0, 98.0];
+
+    #[test]
+    fn a_difference_in_every_pair_is_named_even_if_one_is_within_the_noise() {
+        let words = |first_factor: f64, factor: f64| {
+            let mut other = SIX.map(|value| value * factor);
+            other[0] = SIX[0] * first_factor;
+            let difference = number("latency_p99", &SIX, &other, true);
+            assert_eq!(difference.verdict, Significance::NoDifferenceShown);
+            difference.undecided_text()
+        };
+        assert_eq!(words(1.015, 1.3), "higher, maybe within 2 %");
+        assert_eq!(words(0.985, 0.7), "lower, maybe within 2 %");
+        assert_eq!(words(0.99, 1.3), "no difference shown");
+        assert_eq!(words(1.0 + 1e-12, 1.0 + 1e-12), "no difference shown");
+    }
 
     /// Half the latency is better, half the success rate is worse, the same is no difference, and five trials cannot tell.
     #[test]

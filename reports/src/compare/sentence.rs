@@ -250,7 +250,7 @@ fn difference_clause(
         return ".".into();
     };
     if difference.verdict == Significance::NoDifferenceShown {
-        return " (no difference shown).".into();
+        return format!(" ({}).", difference.undecided_text());
     }
     let medians = metric.arms[arm].median.zip(metric.arms[0].median);
     // A reader may divide the two medians. If that gives another ratio than the estimate, the sentence says why.
