@@ -140,8 +140,11 @@ pub struct HpaRules {
     pub target: Option<f64>,
     /// How often it reconciles.
     pub period: Duration,
-    /// The scale-up stabilisation window. If either window is set, the autoscaler has a `behavior`.
+    /// The scale-up stabilisation window. If a window or `up_pods` is set, the autoscaler has a `behavior`.
     pub up_window: Option<Duration>,
+    /// The most pods that it adds within [`Self::UP_PERIOD`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub up_pods: Option<u32>,
     /// The scale-down stabilisation window.
     pub down_window: Option<Duration>,
     /// How far the metric may be above the target without a change, as a fraction of the target.
@@ -152,6 +155,11 @@ pub struct HpaRules {
     pub version: HpaVersion,
 }
 
+impl HpaRules {
+    /// The period of Kubernetes' default policies for scaling up, which `up_pods` replaces.
+    pub const UP_PERIOD: Duration = Duration::from_secs(15);
+}
+
 impl Default for HpaRules {
     fn default() -> Self {
         Self {
@@ -159,6 +167,7 @@ impl Default for HpaRules {
             target: None,
             period: Duration::from_secs(15),
             up_window: None,
+            up_pods: None,
             down_window: None,
             up_tolerance: 0.1,
             down_tolerance: 0.1,

@@ -10,8 +10,8 @@ use tally_base::Instant;
 
 use super::cpu::Cpu;
 use super::{
-    Behavior, Compat, Condition, ConditionType, Metric, Outcome, Reason, Scale, Selector, Spec, State,
-    Tolerance, TotalTarget, reconcile, record_scale_write,
+    Behavior, Change, Compat, Condition, ConditionType, Metric, Outcome, Reason, Scale, ScalingPolicy,
+    Selector, Spec, State, Tolerance, TotalTarget, reconcile, record_scale_write,
 };
 use crate::{Decision, HpaMetric, HpaRules, HpaVersion, Policy, Rules, Scaler, Signal};
 
@@ -141,7 +141,7 @@ fn to_milli_units(count: u64) -> i64 {
     i64::try_from(count.saturating_mul(1000)).unwrap_or(i64::MAX)
 }
 
-/// The `hpa` settings as a Kubernetes spec. It has a behavior if either window is set.
+/// The `hpa` settings as a Kubernetes spec. It has a behavior if a window or the limit on scaling up is set.
 fn spec(rules: &Rules, hpa: &HpaRules) -> Spec {
     let rules = match hpa.metric {
         HpaMetric::Queue => *rules,
@@ -160,9 +160,15 @@ fn spec(rules: &Rules, hpa: &HpaRules) -> Spec {
         HpaVersion::V1_37 => Compat::V1_37,
     };
 
-    if hpa.up_window.is_some() || hpa.down_window.is_some() {
+    if hpa.up_window.is_some() || hpa.up_pods.is_some() || hpa.down_window.is_some() {
         let mut behavior = Behavior::defaults(hpa.down_window.unwrap_or(Spec::DOWNSCALE_STABILIZATION));
         behavior.up.window = hpa.up_window.unwrap_or(behavior.up.window);
+        if let Some(pods) = hpa.up_pods {
+            behavior.up.policies = vec![ScalingPolicy {
+                change: Change::Pods(to_replicas(pods)),
+                period: HpaRules::UP_PERIOD,
+            }];
+        }
         spec.behavior = Some(behavior);
     }
     spec

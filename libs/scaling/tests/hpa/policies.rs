@@ -59,6 +59,19 @@ fn an_hpa_syncs_every_15_seconds_and_at_most_doubles() {
     assert_eq!(changes(&simulate(&mut hpa, 60..400, 2, 10)), [(0, 10), (300, 1)]);
 }
 
+#[test]
+fn up_pods_replaces_the_limit_on_scaling_up() {
+    let steps = |up_pods| {
+        let mut rules = rules(1, 20);
+        rules.hpa.up_pods = Some(up_pods);
+        let mut hpa = HpaPolicy::new(rules);
+        let _ = hpa.start(None);
+        changes(&simulate(&mut hpa, 0..60, 40, 1))
+    };
+    assert_eq!(steps(20), [(0, 10)]);
+    assert_eq!(steps(3), [(0, 4), (15, 7), (30, 10)]);
+}
+
 /// At zero until a poll finds work; back to zero after the cooldown.
 #[test]
 fn keda_scales_to_and_from_zero() {

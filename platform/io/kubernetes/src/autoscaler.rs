@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::api::autoscaling::v2::{
-    CrossVersionObjectReference, ExternalMetricSource, HPAScalingRules, HorizontalPodAutoscalerBehavior,
-    HorizontalPodAutoscalerCondition, HorizontalPodAutoscalerSpec, HorizontalPodAutoscalerStatus,
-    MetricIdentifier, MetricSpec, MetricTarget, ResourceMetricSource,
+    CrossVersionObjectReference, ExternalMetricSource, HPAScalingPolicy, HPAScalingRules,
+    HorizontalPodAutoscalerBehavior, HorizontalPodAutoscalerCondition, HorizontalPodAutoscalerSpec,
+    HorizontalPodAutoscalerStatus, MetricIdentifier, MetricSpec, MetricTarget, ResourceMetricSource,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -18,7 +18,7 @@ use kube::core::{DynamicObject, GroupVersionKind, Object};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use tally_kubernetes::{Mapped, call_with_timeout, watch_objects};
-use tally_model::Layer;
+use tally_model::{HpaRules, Layer};
 
 use crate::Call;
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
@@ -65,7 +65,9 @@ pub struct Autoscaler {
     pub metric: Metric,
     /// The stabilization window for scaling up, in whole seconds.
     pub up_window: Option<Duration>,
-    /// The same for scaling down.
+    /// The most pods that it adds within [`HpaRules::UP_PERIOD`].
+    pub up_pods: Option<u32>,
+    /// The stabilization window for scaling down.
     pub down_window: Option<Duration>,
 }
 
@@ -86,21 +88,26 @@ impl Autoscaler {
     }
 
     fn behavior(&self) -> Option<HorizontalPodAutoscalerBehavior> {
-        if self.up_window.is_none() && self.down_window.is_none() {
-            return None;
-        }
-        Some(HorizontalPodAutoscalerBehavior {
-            scale_up: self.up_window.map(rules_with_window),
-            scale_down: self.down_window.map(rules_with_window),
-        })
+        let scale_up = scaling_rules(self.up_window, self.up_pods);
+        let scale_down = scaling_rules(self.down_window, None);
+        (scale_up.is_some() || scale_down.is_some())
+            .then_some(HorizontalPodAutoscalerBehavior { scale_down, scale_up })
     }
 }
 
-fn rules_with_window(window: Duration) -> HPAScalingRules {
-    HPAScalingRules {
-        stabilization_window_seconds: Some(i32::try_from(window.as_secs()).unwrap_or(i32::MAX)),
+/// The rules for one direction; none if the defaults apply.
+fn scaling_rules(window: Option<Duration>, pods: Option<u32>) -> Option<HPAScalingRules> {
+    let seconds = |duration: Duration| i32::try_from(duration.as_secs()).unwrap_or(i32::MAX);
+    let policy = |pods: u32| HPAScalingPolicy {
+        type_: "Pods".to_owned(),
+        value: i32::try_from(pods).unwrap_or(i32::MAX),
+        period_seconds: seconds(HpaRules::UP_PERIOD),
+    };
+    (window.is_some() || pods.is_some()).then(|| HPAScalingRules {
+        stabilization_window_seconds: window.map(seconds),
+        policies: pods.map(|pods| vec![policy(pods)]),
         ..HPAScalingRules::default()
-    }
+    })
 }
 
 impl Metric {
@@ -349,6 +356,7 @@ mod tests {
             max: 8,
             metric,
             up_window: None,
+            up_pods: None,
             down_window: None,
         };
         let tuned = Autoscaler {
@@ -358,6 +366,14 @@ mod tests {
         assert_eq!(
             json!(tuned.spec().behavior),
             json!({ "scaleDown": { "stabilizationWindowSeconds": 60 } })
+        );
+        let eager = Autoscaler {
+            up_pods: Some(12),
+            ..autoscaler(Metric::Cpu { percent: 50 })
+        };
+        assert_eq!(
+            json!(eager.spec().behavior),
+            json!({ "scaleUp": { "policies": [{ "type": "Pods", "value": 12, "periodSeconds": 15 }] } })
         );
 
         let cpu = serde_json::to_value(autoscaler(Metric::Cpu { percent: 50 }).spec()).unwrap();

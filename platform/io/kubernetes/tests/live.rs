@@ -218,6 +218,7 @@ async fn an_autoscaler_is_applied_by_the_newest_version() {
         .unwrap();
     let wanted = Autoscaler {
         up_window: None,
+        up_pods: None,
         down_window: None,
         name: "worker-add".into(),
         operation: Layer::Add,

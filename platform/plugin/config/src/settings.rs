@@ -193,6 +193,8 @@ settings! {
         period: Duration = duration_from_ms(100), default "15s" => [period];
         /// The stabilization window for scaling up. Setting it gives the autoscaler a `behavior`. Default: none.
         up_window: Option<Duration> = duration_from_ms(0) => [up_window];
+        /// The most pods that it adds in 15 s. Setting it gives the autoscaler a `behavior`. Default: Kubernetes' limit, which at most doubles all but the smallest Deployments.
+        up_pods: Option<u32> = Kind::integer(1, 100_000) => [up_pods];
         /// The stabilization window for scaling down. Setting it gives the autoscaler a `behavior`. Default: 5m.
         down_window: Option<Duration> = duration_from_ms(0) => [down_window];
         /// How far the metric may be above the target without scaling, as a fraction.

@@ -48,6 +48,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, platform_id: &str) 
             max: bounds.max,
             metric,
             up_window: options.platform.scaling.hpa.up_window,
+            up_pods: options.platform.scaling.hpa.up_pods,
             down_window: options.platform.scaling.hpa.down_window,
         };
         operator.call_autoscaler_api(async |autoscalers| autoscalers.apply(&autoscaler).await.map(|_| ()))?;
