@@ -58,6 +58,11 @@ pub(crate) fn is_deployment(arm: &Arm) -> bool {
     live_baseline(arm).is_some()
 }
 
+/// Whether a live HPA on CPU scales `arm`. Its pods then request another amount of CPU than the run's settings imply.
+pub(crate) fn has_live_hpa_on_cpu(arm: &Arm) -> bool {
+    matches!(live_baseline(arm), Some(LiveBaseline::HpaOnCpu))
+}
+
 /// The value to show for `platform.scaler`.
 pub(crate) fn scaler_setting(scaler: &Value, arm: Option<&Arm>) -> String {
     match arm.and_then(live_baseline) {

@@ -16,6 +16,7 @@ use tally_platform_history::{
 };
 use tally_reports::{Arm, ComparedMetric, ComparedRun, Comparison, MetricResult, Text, TrialReport, Unit};
 
+use crate::arms::has_live_hpa_on_cpu;
 use crate::metrics::{events, scaling};
 use crate::settings::StoredSettings;
 
@@ -23,13 +24,15 @@ use crate::settings::StoredSettings;
 /// last pod after that long.
 const QUIET_TIME: u64 = 60_000_000_000;
 
+const REQUESTED_CPU: &str = "requested_cpu";
+
 type ComputeFigure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
 
 /// Each metric: its key in JSON, its name in tables, its unit, and how it is computed.
 const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
     ("pod_seconds", "pod-seconds", Unit::SetSeconds, pod_seconds),
     (
-        "requested_cpu",
+        REQUESTED_CPU,
         "requested CPU, core-seconds",
         Unit::SetSeconds,
         requested_cpu,
@@ -133,7 +136,11 @@ pub fn evaluation_metrics(arms: &[Arm], keys: &[&str]) -> Vec<MetricResult> {
                     .filter(|trial| trial.validity().is_valid())?;
                 compute(run, valid_trial)
             };
-            let values = arms.iter().map(|arm| arm.runs.iter().map(value_of_run).collect());
+            let values = arms.iter().map(|arm| {
+                let is_known = key != REQUESTED_CPU || !has_live_hpa_on_cpu(arm);
+                let values = arm.runs.iter().map(|run| value_of_run(run).filter(|_| is_known));
+                values.collect()
+            });
             compare_paired(key, name, unit, values.collect())
         })
         .collect()

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tally_history::FaultTimes;
 use tally_platform_history::{ScaleUp, Stage, scale_ups_of};
-use tally_platform_reports::{Calibration, Reaction, scaler_name};
+use tally_platform_reports::{Calibration, Reaction, evaluation_metrics, scaler_name};
 use tally_reports::{Arm, Comparison, check_comparable};
 
 use crate::arms::{arm, three};
@@ -119,6 +119,23 @@ fn modelled_autoscalers_are_labelled_as_models() {
     assert_eq!(live.settings[0].values, ["live HPA (CPU)", "kalman"]);
     let many: Vec<Arm> = ["hpa", "a", "b", "c", "d"].map(|name| arm(name, 1.0, 1)).to_vec();
     assert!(compare(&many).title.contains("models"));
+}
+
+/// Its pods request what the autoscaler's target needs, which the stored settings do not say.
+#[test]
+fn a_live_hpa_on_cpu_has_no_requested_cpu() {
+    let mut arms = [arm("kalman", 1.0, 1), arm("kalman", 1.0, 1)];
+    arms[0].label = "hpa-cpu+sized".into();
+    for arm in &mut arms {
+        arm.runs[0].settings["platform"] = json!(tally_model::PlatformConfig::default());
+    }
+    let metrics = evaluation_metrics(&arms, &[]);
+    let known = |key: &str| {
+        let metric = metrics.iter().find(|metric| metric.key == key).unwrap();
+        [0, 1].map(|arm| metric.median(arm).is_some())
+    };
+    assert_eq!(known("requested_memory"), [true, true]);
+    assert_eq!(known("requested_cpu"), [false, true]);
 }
 
 /// A simulated arm is compared only with the real arm that has the same settings.

@@ -48,7 +48,8 @@ fn show_wait(nanos: Option<f64>) -> String {
 /// The medians of the waits, the overlay's worst beside the aims, and the totals.
 pub(super) fn finding(situation: &str, baseline: &str, comparison: &Comparison, arms: &[Arm]) -> Vec<String> {
     let mut sentences = vec![format!(
-        "{situation}. This compares Tally's highly available overlay with {baseline}, not with Kubernetes."
+        "{situation}. This compares Tally's highly available overlay with {baseline}, not with Kubernetes. \
+         The overlay's gateways and queue server are on a node that is never killed."
     )];
     for (key, aim) in AIMS {
         sentences.extend(comparison.metric(key).map(|metric| {

@@ -339,7 +339,7 @@ impl EvaluationSection {
             format!("{}.svg", self.name),
         );
         doc.paragraph(format!(
-            "The picture shows trial {} of each arm, which has the median ratio of the first two arms' p99 latencies.",
+            "The picture shows trial {} of each arm, which has the median ratio of the first two arms' p99 latencies. Its scale of waits is logarithmic.",
             typical_pair(&self.arms) + 1
         ));
         if self.arms.len() > 2 {
@@ -406,7 +406,7 @@ impl EvaluationSection {
         doc.paragraph(
             Text::from("The figures of each trial are in ")
                 .then_code(format!("{}.csv", self.name))
-                .then("."),
+                .then(", with times in nanoseconds."),
         );
         if self.page_link.is_some() {
             doc.note(Text::default().then_link(

@@ -10,7 +10,14 @@ pub(crate) const NEW_WAIT: &str = "new_wait";
 pub(crate) const IN_FLIGHT: &str = "in_flight_at_kill";
 
 /// The keys of the metrics that a topic on a lost node shows. The two waits come first.
-pub const LOST_NODE_METRICS: &[&str] = &[ACCEPTED_WAIT, NEW_WAIT, IN_FLIGHT, "latency_p50", "success_rate"];
+pub const LOST_NODE_METRICS: &[&str] = &[
+    ACCEPTED_WAIT,
+    NEW_WAIT,
+    IN_FLIGHT,
+    "latency_p50",
+    "cpu_seconds",
+    "success_rate",
+];
 
 /// The waits of a trial's requests, apart from those that were over before the kill.
 #[derive(Debug, Default, PartialEq, Eq)]
