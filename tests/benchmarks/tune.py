@@ -72,7 +72,12 @@ TOPICS: dict[str, tuple[str, dict[str, list[list[str]]]]] = {
     "surge": (
         HEAD.format(warmup=1, measure=60, slots=1) + SURGE,
         {
-            "scaler=hpa": [WARM_LAYOUTS, choices("hpa.target", 1, 4, 16), choices("hpa.down_window", "0s", "30s")],
+            "scaler=hpa": [
+                WARM_LAYOUTS,
+                choices("hpa.up_pods", 12, 4),
+                choices("hpa.target", 1, 4, 16),
+                choices("hpa.down_window", "0s", "30s"),
+            ],
             "scaler=threshold": [WARM_LAYOUTS, choices("threshold", 4, 1, 16), choices("scale_down_after", "1s", "10s")],
             # With a pool for each operation it would meet the burst with eight pods, which is no equal start.
             "scaler=kalman": [WARM_LAYOUTS[:1], choices("scale_down_after", "1s", "10s")],
@@ -95,6 +100,7 @@ TOPICS: dict[str, tuple[str, dict[str, list[list[str]]]]] = {
         {
             "scaler=hpa": [
                 [*SHARED_SIZES, *(f"pools=per-operation max={sets}" for sets in (3, 4, 6))],
+                choices("hpa.up_pods", 24, 4),
                 choices("hpa.target", 1, 4, 16),
                 choices("hpa.down_window", "0s", "30s"),
             ],

@@ -22,6 +22,7 @@ const MIN_SETS: &str = "platform.min";
 const MAX_SETS: &str = "platform.max";
 const THRESHOLD_KEY: &str = "platform.threshold";
 const HPA_TARGET: &str = "platform.hpa.target";
+const HPA_UP_PODS: &str = "platform.hpa.up_pods";
 const DOWN_WINDOW: &str = "platform.hpa.down_window";
 
 /// Beside a live autoscaler, the platform's own policy is idle.
@@ -58,8 +59,8 @@ const POOL_FOR_HUNDRED_FUNCTIONS: ArmSpec = (
 );
 const DEPLOYMENT_MIN: (&str, &str) = (MIN_SETS, "2");
 const DEPLOYMENT_MAX: (&str, &str) = (MAX_SETS, "3");
-const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
-const BURST_MAX: (&str, &str) = (MAX_SETS, "3");
+const BURST_MAX: (&str, &str) = (MAX_SETS, "12");
+const BURST_UP_PODS: (&str, &str) = (HPA_UP_PODS, "24");
 const BURST_TARGET: (&str, &str) = (HPA_TARGET, "1");
 const BURST_WINDOW: (&str, &str) = (DOWN_WINDOW, "0s");
 const BURST_KALMAN: ArmSpec = (
@@ -144,7 +145,7 @@ const BURST_NUMBERS: &[&str] = &[
 ];
 const SCALED_TO_ZERO: OtherBaseline = OtherBaseline {
     arm: 2,
-    name: "scaling to zero",
+    name: "a model of Knative that scales to zero",
     metric_keys: &["quiet_p99", "pod_seconds"],
 };
 const ONE_DEPLOYMENT: OtherBaseline = OtherBaseline {
@@ -170,7 +171,9 @@ pub(crate) const TOPICS: &[Topic] = &[
             minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them. One baseline \
             keeps at least one pod for each function, the second scales each to zero by a model of Knative's \
             autoscaler, and the third is one autoscaled Deployment for all. All arms were tuned alike on another load. \
-            Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
+            Every pod has one slot. The second baseline starts with no pod, which lowers its cost and slows its first \
+            calls. A call counts as following a quiet minute if it is the first of its function in the trial, or the first \
+            for 60 s. A trial has only a few, so their p99 is the slowest of them.",
         cluster_arms: Some(Arms {
             all: &[
                 (
@@ -252,18 +255,32 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 (
                     "hpa-queue+tuned",
-                    &[LIVE_HPA, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                    &[
+                        LIVE_HPA,
+                        SHARED_POOL,
+                        BURST_MAX,
+                        BURST_UP_PODS,
+                        BURST_TARGET,
+                        BURST_WINDOW,
+                    ],
                 ),
                 BURST_KALMAN,
                 BURST_FIXED,
             ],
-            description: "The baseline has live HorizontalPodAutoscalers on queue depth.",
+            description: "The baseline has a live HorizontalPodAutoscaler on queue depth.",
         }),
         modelled_arms: Some(Arms {
             all: &[
                 (
                     "hpa+tuned",
-                    &[HPA_MODEL, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                    &[
+                        HPA_MODEL,
+                        SHARED_POOL,
+                        BURST_MAX,
+                        BURST_UP_PODS,
+                        BURST_TARGET,
+                        BURST_WINDOW,
+                    ],
                 ),
                 BURST_KALMAN,
                 BURST_FIXED,
@@ -271,16 +288,17 @@ pub(crate) const TOPICS: &[Topic] = &[
                     "hpa+tuned+1s",
                     &[
                         HPA_MODEL,
-                        BURST_POOLS,
+                        SHARED_POOL,
                         BURST_MAX,
+                        BURST_UP_PODS,
                         BURST_TARGET,
                         BURST_WINDOW,
                         QUICK_SYNC,
                     ],
                 ),
             ],
-            description: "The baseline has models of a HorizontalPodAutoscaler on queue depth. The last arm shows what an \
-                operator gains who can shorten their sync period.",
+            description: "The baseline has a model of a HorizontalPodAutoscaler on queue depth. The last arm shows what an \
+                operator gains who can shorten its sync period.",
         }),
         default_trials: TRIALS,
         metric_keys: BURST_NUMBERS,

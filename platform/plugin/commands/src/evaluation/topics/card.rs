@@ -3,7 +3,9 @@
 
 use tally_platform_reports::OtherBaseline;
 
-use super::{BURST_FIXED, DOWN_WINDOW, HPA_MODEL, HPA_TARGET, PROTOCOL, SCALER, THRESHOLD_KEY, TRIALS};
+use super::{
+    BURST_FIXED, DOWN_WINDOW, HPA_MODEL, HPA_TARGET, HPA_UP_PODS, PROTOCOL, SCALER, THRESHOLD_KEY, TRIALS,
+};
 use crate::evaluation::topic::{ArmSpec, Arms, Question, Topic};
 
 /// The value of `--only` that selects them.
@@ -12,6 +14,7 @@ pub(crate) const TOPIC_NAMES: [&str; 3] = [SURGE.name, DEPENDENT.name, QUORUM.na
 
 // The results of tests/benchmarks/tune.py. Every arm has one shared pool.
 const TARGET: (&str, &str) = (HPA_TARGET, "1");
+const UP_PODS: (&str, &str) = (HPA_UP_PODS, "12");
 const WINDOW: (&str, &str) = (DOWN_WINDOW, "0s");
 const KALMAN: ArmSpec = (
     "kalman",
@@ -31,8 +34,8 @@ pub(super) const SURGE: Topic = Topic {
     title: "A burst on warm pods",
     question: Question::Reaction,
     source: || include_str!("../surge.toml").to_owned(),
-    situation: "When the load on four warm pods jumped from 4 to 70 requests/s",
-    baseline: "a tuned HorizontalPodAutoscaler (HPA)",
+    situation: "When the load on four warm pods without replicas jumped from 4 to 70 requests/s",
+    baseline: "a tuned HorizontalPodAutoscaler (HPA), which decides every 15 s",
     other_baselines: &[
         OtherBaseline {
             arm: 3,
@@ -47,25 +50,26 @@ pub(super) const SURGE: Topic = Topic {
     ],
     description: "The load rises from 4 to 70 requests/s for 30 s, and is then quiet for 28 s. A task takes 140 ms, of \
         which 4 % compute. Every pod has one slot, and no arm has replicas. Each autoscaler begins with four pods and may \
-        grow to twelve; the fixed capacity has twelve throughout. The HPA on queue depth and the platform's policies, \
-        kalman and threshold, were tuned alike on another burst. The HPA on CPU has a target of 50 % and Kubernetes' \
+        grow to twelve; the fixed capacity has twelve throughout. The platform has two policies: kalman, which the \
+        summary shows, estimates the load, and threshold adds pods when tasks wait. They and the HPA on queue depth \
+        were tuned alike on another burst, so that HPA may add all eight pods at once. The HPA on CPU has a target of 50 % and Kubernetes' \
         defaults, so it keeps its pods for five minutes, of which only the measured part counts as cost. Ordering and \
         serving are timed from the rise of the load. The release is timed from its fall until four pods are left, and \
         is not observed if the trial ends first. Both HPAs sync every 15 s, which is most of their reaction.",
     cluster_arms: Some(Arms {
         // Beside a live autoscaler, `fixed-N` only makes the trial wait for that many pods.
         all: &[
-            ("hpa-queue+tuned", &[(SCALER, "fixed-4"), TARGET, WINDOW]),
+            ("hpa-queue+tuned", &[(SCALER, "fixed-4"), TARGET, UP_PODS, WINDOW]),
             KALMAN,
             THRESHOLD,
             ("hpa-cpu+sized", &[(SCALER, "fixed-4")]),
             BURST_FIXED,
         ],
-        description: "They are live objects. Under the one on CPU, a pod requests the 40m that its tasks use when it is busy.",
+        description: "Kubernetes itself runs both. Under the one on CPU, a pod requests the 40m that its tasks use when it is busy.",
     }),
     modelled_arms: Some(Arms {
         all: &[
-            ("hpa+tuned", &[HPA_MODEL, TARGET, WINDOW]),
+            ("hpa+tuned", &[HPA_MODEL, TARGET, UP_PODS, WINDOW]),
             KALMAN,
             THRESHOLD,
             (
@@ -94,7 +98,8 @@ pub(super) const SURGE: Topic = Topic {
 
 const WHOLE_AND_SPLIT: Arms = Arms {
     all: &[("whole", &[("platform.dispatch", "whole")]), ("split", &[])],
-    description: "In the baseline one pod computes a whole expression, as a plain service behind a Kubernetes Service would.",
+    description: "Both arms are Tally's platform, and neither scales. In the baseline one pod computes a whole expression, \
+        one operation after another, as a plain service behind a Kubernetes Service would.",
 };
 
 pub(super) const DEPENDENT: Topic = Topic {
@@ -103,10 +108,11 @@ pub(super) const DEPENDENT: Topic = Topic {
     question: Question::Latency,
     source: || include_str!("../dependent.toml").to_owned(),
     situation: "With expressions whose parts depend on each other",
-    baseline: "one worker for each whole expression",
+    baseline: "the same platform when one worker computes each expression whole",
     other_baselines: &[],
-    description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
-        splits an expression into tasks and runs the independent ones in parallel. The critical path is the service \
+    description: "Five trees and two chains a second, of operations that take 30 ms each, on four workers for each \
+        operation. The platform splits an expression into tasks and runs the independent ones in parallel, which \
+        shortens a tree, but not a chain. The critical path is the service \
         time of the longest chain of dependent operations, which no arm can beat.",
     cluster_arms: Some(WHOLE_AND_SPLIT),
     modelled_arms: Some(WHOLE_AND_SPLIT),
@@ -144,7 +150,8 @@ pub(super) const QUORUM: Topic = Topic {
     baseline: "five plain pods that lost as many",
     other_baselines: &[],
     description: "Under 30 requests/s of 50 ms each, a trial has a window of 10 s without a fault, the control, and then \
-        one for each kill. The platform has one PBFT set of a worker and four replicas. It loses the worker, a follower, \
+        one for each kill. The platform has one set of a worker and four replicas, which agree on each answer by the \
+        protocol PBFT. One replica leads, three follow, and any three are a quorum. The set loses the worker, a follower, \
         the leader, and then three followers at once, and so its quorum. The baseline has five plain pods, and loses \
         one, one, one and three. Any of them can answer alone, and nothing checks its answers. Both arms have Tally's \
         gateway, queues and scheduler, default timeouts and no spares.",
@@ -189,6 +196,15 @@ mod tests {
                     [4, 12]
                 );
             }
+        }
+    }
+
+    #[test]
+    fn the_tuned_hpa_may_add_all_its_pods_at_once() {
+        for venue in [Venue::Simulation, Venue::Cluster] {
+            let plan = SURGE.plan(venue, Some(1)).unwrap();
+            let platform = plan.experiments[0][0].platform();
+            assert!(platform.scaling.hpa.up_pods >= Some(platform.bounds.max - platform.bounds.min));
         }
     }
 
