@@ -71,6 +71,7 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ("hpa.target", "", "hpa = { target = 9 }"),
     ("hpa.period", "", "hpa = { period = \"9s\" }"),
     ("hpa.up-window", "", "hpa = { up-window = \"9s\" }"),
+    ("hpa.up-pods", "", "hpa = { up-pods = 9 }"),
     ("hpa.down-window", "", "hpa = { down-window = \"9s\" }"),
     ("hpa.up-tolerance", "", "hpa = { up-tolerance = 0.2 }"),
     ("hpa.down-tolerance", "", "hpa = { down-tolerance = 0.2 }"),
