@@ -80,6 +80,21 @@ fn long_lists_are_cut_and_keep_what_went_wrong() {
 }
 
 #[test]
+fn a_cut_list_of_faults_keeps_the_one_with_the_longest_wait() {
+    let mut report = synthetic::run(30);
+    let trial = &mut report.trials[0];
+    trial.faults = vec![trial.faults[0].clone(); 6];
+    trial.faults[5].name = "slowest".into();
+    trial.summary.faults[1].name = "slowest".into();
+    trial.summary.faults[1].longest_wait = Some(4_000_000_000);
+    let text = screen(&report, 200);
+    assert!(
+        text.contains("more faults") && text.contains("longest wait 4 s"),
+        "{text}"
+    );
+}
+
+#[test]
 fn the_first_line_gives_the_reason_even_if_every_expectation_held() {
     let mut report = synthetic::run(30);
     report.expectations.truncate(1);

@@ -224,7 +224,7 @@ fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
     times.find(|times| times.name == fault.name)?.answer_gap
 }
 
-fn longest_wait(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
+pub(super) fn longest_wait(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
     let mut times = trial.summary.faults.iter();
     times.find(|times| times.name == fault.name)?.longest_wait
 }

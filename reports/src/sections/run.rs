@@ -221,7 +221,7 @@ fn trials_section(doc: &mut Document, report: &RunReport, subject: &Subject, det
 }
 
 fn response_gaps_section(doc: &mut Document, report: &RunReport) {
-    doc.section(Summary, "longest gap in responses, over all faults", |doc| {
+    doc.section(Summary, "longest gap in responses, over repeated faults", |doc| {
         faults::response_gaps(doc, report);
     });
 }

@@ -44,6 +44,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
 
             let (shown, omitted) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
                 // `false` sorts first: unverified faults, then suspects of a loss, then those without a recovery.
+                // Among equals, the longest wait comes first.
                 let mut suspects = worst
                     .correctness
                     .iter()
@@ -52,6 +53,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
                     faults::why_unverified(fault).is_none(),
                     suspects.all(|name| *name != fault.name),
                     fault.recovered.is_some(),
+                    std::cmp::Reverse(faults::longest_wait(worst, fault)),
                 )
             });
             for fault in shown {
