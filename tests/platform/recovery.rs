@@ -63,3 +63,23 @@ fn after_a_lost_quorum_real_processes_wait_for_no_timeout() {
     let wait = lose_the_quorum("local", "");
     assert!(wait < 30.0, "{wait}");
 }
+
+/// Pauses a majority of the only set's replicas for 15 s. The platform gives the set up after 4 s, and has a new one 2 s later.
+fn hang_the_quorum(expectation: &str) -> Done {
+    let text = format!(
+        "version = 1\nname = 'hang'\nphases = {{ warmup = '0s', measure = '20s', drain = '2m' }}\n\
+         fault = [{{ name = 'hang', kind = 'pause', role = 'follower', pick = 'majority', at = '2100ms', for = '15s' }}]\n\
+         expect = [{{ {expectation} }}]\n\
+         [platform]\nprotocol = 'pbft'\npools = 'shared'\nscaler = 'fixed-1'\nstart_delay = '2s'\n\
+         task_timeout = '20s'\nquorum_timeout = '10s'\nwork = {{ kind = 'delay', mean = '150ms', dist = 'fixed' }}\n\
+         [[load]]\nname = 'a'\nrate = '2/s'\npattern = 'constant'\nexpr = {{ kind = 'flat', ops = ['+'] }}\n"
+    );
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["run", "--target=sim", &sandbox.write("hang.toml", &text)])
+}
+
+#[test]
+fn a_hung_quorum_has_recovered_when_the_new_set_has_caught_up() {
+    hang_the_quorum("that = 'time_to_recover < 10s'").expect(0);
+    hang_the_quorum("that = 'time_to_recover < 6s'").expect(1);
+}

@@ -411,6 +411,31 @@ fn restored_at(
     healed_at: Option<u64>,
     observations: &[Observation],
 ) -> Option<u64> {
+    let back_at = replaced_or_resumed_at(node, window, healed_at, observations);
+    let given_up = node.set().and_then(|set| given_up_at(set, window, observations));
+    back_at.into_iter().chain(given_up).min()
+}
+
+/// When the platform went on without a set: it began to remove the set after one of its members was reported, or had
+/// deleted it. The rest of the fault then affects nothing, even if the platform never reported the other victims.
+fn given_up_at(set: SetId, window: &Range<u64>, observations: &[Observation]) -> Option<u64> {
+    let first_time_of = |step: Step, from: u64| {
+        let matching = observations
+            .iter()
+            .filter(|event| event.step == step && event.set == Some(set));
+        matching.map(observed_at).find(|at| *at >= from)
+    };
+    let reported = first_time_of(Step::FaultRaised, window.start).filter(|at| window.contains(at));
+    let drained = reported.and_then(|reported| first_time_of(Step::DrainStarted, reported));
+    drained.or_else(|| first_time_of(Step::SetDeleted, window.start))
+}
+
+fn replaced_or_resumed_at(
+    node: NodeId,
+    window: &Range<u64>,
+    healed_at: Option<u64>,
+    observations: &[Observation],
+) -> Option<u64> {
     let first_time_of = |step: Step, from: u64| {
         let is_about_node = |event: &Observation| match step {
             Step::SetReady | Step::DrainStarted => event.set == node.set(),

@@ -271,6 +271,38 @@ fn a_set_that_is_given_up_just_after_its_fault_recovers_with_its_successor() {
     assert_eq!(recovered(victims(), &observations, &answered), None);
 }
 
+proptest! {
+    /// Of three victims, the platform may have reported only some before it gave their set up.
+    #[test]
+    fn the_length_of_a_fault_does_not_matter_once_its_set_is_given_up(
+        reported in 1..=3_usize,
+        last_step in prop::sample::select(vec![Step::DrainStarted, Step::SetDeleted]),
+        healed_at in 300..20_000_u64,
+    ) {
+        let victims = ["add-0/replica-1", "add-0/replica-2", "add-0/replica-3"];
+        let mut observations = Vec::new();
+        for victim in &victims[..reported] {
+            observations.extend([Step::FaultRaised, Step::CallAccepted].map(|step| observation(200, step, victim)));
+        }
+        observations.push(observation(250, last_step, "add-0/worker"));
+        let answered: Vec<_> = (5..300).map(|tick| answer(tick * 100 - 10, tick * 100, "add-1")).collect();
+        let mut record = pause(&victims.join(", "));
+        record.healed.as_mut().unwrap().at = healed_at;
+        prop_assert_eq!(recovered(record, &observations, &answered), Some(500));
+    }
+}
+
+/// The set may still hold tasks, which wait for the victim.
+#[test]
+fn a_scale_down_does_not_end_an_unnoticed_stall() {
+    let observations = [observation(250, Step::DrainStarted, "add-0/worker")];
+    let answered = [answer(290, 300, "add-1"), answer(940, 950, "add-1")];
+    assert_eq!(
+        recovered(pause("add-0/worker"), &observations, &answered),
+        Some(950)
+    );
+}
+
 #[test]
 fn the_detection_of_a_later_fault_is_not_that_of_an_unnoticed_one() {
     let mut kill = fault("follower", "add-0/replica-1");
