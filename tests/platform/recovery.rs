@@ -83,3 +83,10 @@ fn a_hung_quorum_has_recovered_when_the_new_set_has_caught_up() {
     hang_the_quorum("that = 'time_to_recover < 10s'").expect(0);
     hang_the_quorum("that = 'time_to_recover < 6s'").expect(1);
 }
+
+/// The request that is due at 2 s takes 150 ms, so the fault catches it.
+#[test]
+fn a_request_that_a_fault_catches_belongs_to_that_fault() {
+    hang_the_quorum("that = 'max(latency) < 1s', when = 'before'").expect(0);
+    hang_the_quorum("that = 'max(latency) < 1s', when = 'during'").expect(1);
+}

@@ -60,8 +60,6 @@ pub struct Analysis {
     programs: Vec<ProgramUsage>,
     /// Whether the history ends in a partly written frame.
     torn: bool,
-    /// Whether clients wait for responses on their connections, so that a fault can abort the requests in flight.
-    is_synchronous: bool,
     faults: Vec<FaultRecord>,
     /// When the last successful response arrived.
     last_arrival: Option<u64>,
@@ -130,7 +128,6 @@ impl Analysis {
     fn add(&mut self, line: Line<'_>) {
         let row = match line {
             Line::Request(record) => {
-                self.is_synchronous = true;
                 let class = self.classes.classify(record);
                 let at = self.hit_by_fault_at(record).unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
@@ -529,9 +526,6 @@ impl Analysis {
         // Older trials lack `has_coverage`, and keep the window by which they were first judged.
         if has_unconfirmed_end && self.classes.contract.has_coverage {
             window.to = window.to.max(self.rows.last_due.saturating_add(1));
-        }
-        if !self.is_synchronous {
-            return window;
         }
 
         let preceding_second = Window {

@@ -17,7 +17,7 @@ use tally_platform_history::metric::{
 };
 use tally_platform_history::{LayerSample, Operation, PlatformWriter as _, RequestOutcome};
 
-/// A kill that has an impact from 1 s to 2 s.
+/// A kill that lasts from 1 s to 2 s. Its impact window begins with the requests that it catches in flight.
 fn kill() -> FaultRecord {
     let effect = |at: u64| {
         Some(Effect {
@@ -102,8 +102,8 @@ fn summary_matches_a_known_history() {
         (Max, Metric::Latency, "after:kill", 10e6),
         (Median, Metric::SendLag, "steady", 10_000.0),
         (Value, Metric::SuccessRate, "during", 1.0),
-        // Ten responses to earlier requests arrive in the window, and a hundred of its own after it.
-        (Value, Metric::Goodput, "during", 910.0),
+        // The window has 1,010 requests. Ten responses to earlier ones arrive in it, and a hundred of its own after it.
+        (Value, Metric::Goodput, "during", 920.0 / 1.01),
         (Value, Metric::ErrorRate, "", 14.0 / 3495.0),
         (Max, TIME_TO_DETECT, "", 400e6),
         (Max, Metric::TimeToRecover, "", 900e6),
@@ -134,7 +134,7 @@ fn summary_matches_a_known_history() {
     );
     analysis.write_interval_logs(trial.directory()).unwrap();
     let log = fs::read_to_string(trial.directory().join("latency.hdr")).unwrap();
-    assert!(log.contains("Tag=during:kill,1.000,1.000,"), "{log}");
+    assert!(log.contains("Tag=during:kill,0.990,1.010,"), "{log}");
 }
 
 /// A function of fault times covers the selected faults, and has no value if one of them lacks that time.
