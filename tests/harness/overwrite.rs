@@ -57,6 +57,26 @@ fn an_evaluation_replaces_only_an_evaluation() {
 }
 
 #[test]
+fn a_report_replaces_no_link_and_names_all_that_is_in_its_way() {
+    let sandbox = Sandbox::new();
+    let links = ["dependent.svg", "summary.txt"];
+    for link in links {
+        std::os::unix::fs::symlink("absent", sandbox.path(link)).unwrap();
+    }
+    sandbox.write("README.md", MINE);
+    sandbox.write("results.json", MINE);
+
+    let evaluated = sandbox.tally(&["evaluate", "--only", "dependent", "--out", "."]);
+    let evaluated = evaluated.expect(2);
+    says(&evaluated, "dependent.svg would be overwritten");
+    says(&evaluated, "README.md would be overwritten");
+    let compared = sandbox.tally(&["compare", "--into", "."]).expect(2);
+    says(&compared, "summary.txt would be overwritten");
+    says(&compared, "results.json would be overwritten");
+    assert!(links.iter().all(|link| sandbox.path(link).is_symlink()));
+}
+
+#[test]
 fn an_import_replaces_its_own_file_unless_that_was_edited() {
     let sandbox = Sandbox::new();
     sandbox.write("a.sh", "curl http://127.0.0.1:1/a\n");

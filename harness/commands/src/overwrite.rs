@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tally_output::{Exit, Output};
 
@@ -56,14 +56,51 @@ pub fn check(file: &Path, kind: Kind, output: &Output) -> Result<(), Exit> {
     refuse_unless(file, || kind.is_marked_in(file), output)
 }
 
-/// Like [`check`], for a `page` and the files that Tally writes beside it, which have no mark of their own.
+/// Like [`check`], for the documents of one report, which are written atomically.
+///
+/// # Errors
+/// If other files or links are there; each has been printed.
+pub fn check_documents(
+    documents: impl IntoIterator<Item = (PathBuf, Kind)>,
+    output: &Output,
+) -> Result<(), Exit> {
+    check_each(documents, |(file, kind)| {
+        refuse_link(&file, output)?;
+        check(&file, kind, output)
+    })
+}
+
+/// Like [`check_documents`], for a `page` and the files that Tally writes beside it, which have no mark of their own.
 pub(crate) fn check_with_page(page: &Path, others: &[&str], output: &Output) -> Result<(), Exit> {
-    check(page, Kind::Page, output)?;
+    check_documents([(page.to_owned(), Kind::Page)], output)?;
     // A page that exists has passed the check above, so the files beside it are Tally's too.
     let is_written_by_tally = || has_content(page);
-    others
-        .iter()
-        .try_for_each(|name| refuse_unless(&page.with_file_name(name), is_written_by_tally, output))
+    check_each(others, |name| {
+        let file = page.with_file_name(name);
+        refuse_link(&file, output)?;
+        refuse_unless(&file, is_written_by_tally, output)
+    })
+}
+
+/// Goes on after a refusal, so that the user learns of every file that is in the way.
+fn check_each<T>(
+    files: impl IntoIterator<Item = T>,
+    check_one: impl FnMut(T) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    let results: Vec<_> = files.into_iter().map(check_one).collect();
+    results.into_iter().collect()
+}
+
+/// An atomic write renames a new file over the old name, so it would destroy a link instead of following it.
+fn refuse_link(file: &Path, output: &Output) -> Result<(), Exit> {
+    if !file.is_symlink() {
+        return Ok(());
+    }
+    output.error(
+        &format!("{} would be overwritten, and is a symbolic link", file.display()),
+        Some("choose another place, or remove the link"),
+    );
+    Err(Exit::BadInput)
 }
 
 /// Like [`check`], for an experiment. Users edit experiments, so the existing file must either equal `text` or still match

@@ -316,9 +316,8 @@ pub(crate) fn check_output_dir(
         ("README.md".to_owned(), Kind::Evaluation),
         (REPORT_PAGE.to_owned(), Kind::Page),
     ];
-    charts
-        .chain(documents)
-        .try_for_each(|(name, kind)| overwrite::check(&output_dir.join(name), kind, output))?;
+    let files = charts.chain(documents);
+    overwrite::check_documents(files.map(|(name, kind)| (output_dir.join(name), kind)), output)?;
 
     // A forgotten `--target` must not replace hours of measurements with a simulation.
     let earlier = std::fs::read_to_string(output_dir.join("README.md")).unwrap_or_default();
