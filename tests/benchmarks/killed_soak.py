@@ -26,7 +26,7 @@ def killed_trial(tally, folder):
     trial = folder / "runs/latest/trials/0001"
     faults = trial / "ended-faults.jsonl"
 
-    with subprocess.Popen([tally, "run", "soak.toml", "--quiet"], cwd=folder) as process:
+    with subprocess.Popen([tally, "run", "soak.toml", "--quiet", "--runs-dir", "runs"], cwd=folder) as process:
         while process.poll() is None and not (faults.exists() and faults.stat().st_size):
             time.sleep(0.2)
         process.kill()
@@ -76,7 +76,7 @@ def main(tally):
 
         print(f"| {SECONDS * 1000:,} requests | exit code | CPU time | peak memory |\n|---|--:|--:|--:|")
         for command in ("check", "report"):
-            with subprocess.Popen([tally, command], cwd=name, stdout=sys.stderr) as process:
+            with subprocess.Popen([tally, command, "--runs-dir", "runs"], cwd=name, stdout=sys.stderr) as process:
                 _, status, usage = os.wait4(process.pid, 0)
             code = os.waitstatus_to_exitcode(status)
             cpu = usage.ru_utime + usage.ru_stime

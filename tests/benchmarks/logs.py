@@ -51,8 +51,9 @@ def measure(tally: Path, lines: int) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "app.py").write_text(SERVICE)
         Path(folder, "logs.toml").write_text(EXPERIMENT.replace("LINES", str(lines)))
+        command = [str(tally), "run", "logs.toml", "--json", "--runs-dir", "runs"]
         began, cpu = time.monotonic(), cpu_seconds()
-        done = subprocess.run([tally, "run", "logs.toml", "--json"], cwd=folder, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         if done.returncode != 1:
             sys.exit(done.stdout + done.stderr)
         figures = {"run, s": time.monotonic() - began, "CPU, s": cpu_seconds() - cpu}

@@ -46,8 +46,9 @@ that = "body == id"
 def seconds(tally: Path, experiment: str) -> float:
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "healthy.toml").write_text(experiment)
+        command = [str(tally), "run", "healthy.toml", "--runs-dir", "runs"]
         began = time.monotonic()
-        done = subprocess.run([tally, "run", "healthy.toml"], cwd=folder, capture_output=True, text=True, check=False)
+        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
         took = time.monotonic() - began
         if done.returncode != 0:
             sys.exit(done.stdout + done.stderr)

@@ -67,7 +67,7 @@ def unnamed_bytes(pid):
 
 def measure(tally, folder):
     """The verdict, and megabytes of memory, of the record and of temporary files."""
-    command = [tally, "run", "soak.toml", "--quiet"]
+    command = [tally, "run", "soak.toml", "--quiet", "--runs-dir", "runs"]
     scratch = 0
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
         while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
