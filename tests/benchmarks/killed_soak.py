@@ -34,7 +34,9 @@ def killed_trial(tally, folder):
 
 
 def extend_history(file):
-    first = json.loads(subprocess.check_output(["zstdcat", file]).splitlines()[0])
+    # The rehearsal's records come before the first request of the load.
+    records = map(json.loads, subprocess.check_output(["zstdcat", file]).splitlines())
+    first = next(record for record in records if "asked" in record)
     first["asked"] |= dict.fromkeys(["n", "intended", "sent", "first_byte", "done"], "%d")
     line = json.dumps(first, separators=(",", ":")).replace('"%d"', "%d") + "\n"
 

@@ -6,7 +6,6 @@ A high rate stands in for a long time. Each write sets one bit, so that Redis it
 
 import argparse
 import json
-import os
 import re
 import subprocess
 import tempfile
@@ -65,19 +64,26 @@ def unnamed_bytes(pid):
     return total
 
 
+def peak_bytes(pid: int) -> int:
+    """The peak memory of one process. That of `wait4` would be Redis's, if it is larger."""
+    peak = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
+    return int(peak[1]) * 1024 if peak else 0
+
+
 def measure(tally, folder):
     """The verdict, and megabytes of memory, of the record and of temporary files."""
     command = [tally, "run", "soak.toml", "--quiet", "--runs-dir", "runs"]
-    scratch = 0
+    memory = scratch = 0
     with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
-        while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
+        while process.poll() is None:
+            memory = max(memory, peak_bytes(process.pid))
             scratch = max(scratch, unnamed_bytes(process.pid))
             time.sleep(0.2)
 
     run = (folder / "runs/latest").resolve()
     record = sum(file.stat().st_size for file in run.rglob("*"))
     verdict = json.loads((run / "results.json").read_text())["verdict"]
-    return verdict, [size / 1e6 for size in (ended[2].ru_maxrss * 1024, record, scratch)]
+    return verdict, [size / 1e6 for size in (memory, record, scratch)]
 
 
 def main():
