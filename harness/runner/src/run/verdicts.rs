@@ -10,6 +10,8 @@ mod models;
 mod read_backs;
 mod store;
 
+use std::ops::Range;
+
 use proptest::prelude::*;
 use proptest::sample::select;
 use tally_checkers::Registry;
@@ -23,6 +25,15 @@ use tally_trial::TrialResult;
 
 use self::store::{Behaviour, Defect, Encoding, Obstacle, Store, Truth};
 use super::assess::{Judgement, judge};
+
+/// The seeds that `TALLY_TEST_SEEDS` names, or else `default`.
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(range) = std::env::var("TALLY_TEST_SEEDS") else {
+        return default;
+    };
+    let (from, to) = range.split_once("..").unwrap();
+    from.parse().unwrap()..to.parse().unwrap()
+}
 
 /// An experiment that writes unique items and reads them back, or one that reads and writes a key.
 #[derive(Clone, Debug)]

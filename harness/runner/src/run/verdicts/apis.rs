@@ -8,6 +8,7 @@ mod case;
 mod equivalence;
 mod shop;
 
+use std::ops::Range;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -23,6 +24,7 @@ use tally_trial::SharedWriter;
 
 use self::case::{Case, Defect, Delay, Login, Marks, Read, Step, Victim};
 use self::shop::{DOWNTIME, LOADING, Shop};
+use super::seeds;
 
 fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Recorder) {
     let mut n = 0;
@@ -210,9 +212,17 @@ impl Tally {
 
 #[test]
 fn generated_apis_get_their_true_verdict() {
-    let range = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..600".to_owned());
-    let (from, to) = range.split_once("..").unwrap();
-    let seeds = std::sync::Mutex::new(from.parse::<u64>().unwrap()..to.parse().unwrap());
+    assert_true_verdicts(seeds(0..150));
+}
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn further_apis_get_their_true_verdict() {
+    assert_true_verdicts(150..600);
+}
+
+fn assert_true_verdicts(range: Range<u64>) {
+    let seeds = std::sync::Mutex::new(range.clone());
     let next_case = || seeds.lock().unwrap().next().map(Case::draw);
 
     let tally = std::sync::Mutex::new(Tally::default());
@@ -233,7 +243,7 @@ fn generated_apis_get_their_true_verdict() {
 
     let tally = tally.into_inner().unwrap();
     println!(
-        "seeds {range}: {} passed, {} caught, {} wrongly accused, {} wrongly passed, {} miscounted; {} of {} clear cases inconclusive",
+        "seeds {range:?}: {} passed, {} caught, {} wrongly accused, {} wrongly passed, {} miscounted; {} of {} clear cases inconclusive",
         tally.passed,
         tally.caught,
         tally.accused.len(),

@@ -12,6 +12,7 @@ mod overtime;
 mod record;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 
 use rand::{RngExt as _, SeedableRng as _};
@@ -19,6 +20,7 @@ use rand_chacha::ChaCha8Rng;
 use tally_output::Exit;
 
 use self::case::{Arrivals, Case, DEADLINE, Expects, FAILURES, FOREVER, Symptom, Trouble, WARMUP, pick};
+use super::seeds;
 use crate::run::assess::Judgement;
 use crate::run::conclusion::{Trials, assemble};
 use crate::run::{Extent, fixtures, recheck, verdict, worst};
@@ -283,7 +285,7 @@ const FOR_CORRECT: &[Law] = &[
 ];
 
 /// The service is down for a little longer than `fault`, and from then on fails half of its requests.
-fn half_failing_after(fault: &std::ops::Range<u64>) -> Vec<Trouble> {
+fn half_failing_after(fault: &Range<u64>) -> Vec<Trouble> {
     let down = |during| Trouble::total(during, Symptom::Status(503));
     let half = Trouble {
         share: 0.5,
@@ -305,17 +307,21 @@ fn disturb(case: &mut Case, random: &mut ChaCha8Rng) {
     case.busy = pick(random, &[0, 500, case.end]);
 }
 
-fn seeds() -> std::ops::Range<u64> {
-    let range = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..120".to_owned());
-    let (from, to) = range.split_once("..").unwrap();
-    from.parse().unwrap()..to.parse().unwrap()
+#[test]
+fn generated_runs_get_their_true_verdict_and_obey_the_laws() {
+    assert_laws(seeds(0..30));
 }
 
 #[test]
-fn generated_runs_get_their_true_verdict_and_obey_the_laws() {
+#[ignore = "long: run with --ignored"]
+fn further_runs_get_their_true_verdict_and_obey_the_laws() {
+    assert_laws(30..120);
+}
+
+fn assert_laws(seeds: Range<u64>) {
     let mut broken = BTreeMap::<&str, Vec<u64>>::new();
     let (mut clear, mut inconclusive) = (0, 0);
-    for seed in seeds() {
+    for seed in seeds.clone() {
         let mut case = Case::draw(seed);
         let (laws, wrong) = if case.is_broken {
             (FOR_BROKEN, Exit::Pass)
@@ -358,7 +364,7 @@ fn generated_runs_get_their_true_verdict_and_obey_the_laws() {
 
     println!(
         "{} runs; {inconclusive} of {clear} clear ones were inconclusive",
-        clear + seeds().count()
+        clear + seeds.count()
     );
     assert!(broken.is_empty(), "broken laws, with their seeds: {broken:?}");
     assert!(inconclusive * 50 <= clear);
@@ -435,7 +441,7 @@ fn a_busy_machine_explains_only_timeouts_for_which_it_was_busy_long_enough() {
 #[test]
 #[ignore = "long: run with --ignored"]
 fn a_miss_during_faults_fails_if_they_had_an_effect_and_is_otherwise_inconclusive() {
-    for seed in seeds().step_by(4) {
+    for seed in seeds(0..120).step_by(4) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let mut case = Case {
             expects: Expects::During,

@@ -1,20 +1,20 @@
 //! The laws that demand the same verdict on two descriptions of one experiment.
 
+use std::ops::Range;
+
 use super::case::{Case, Delay, Login, Read};
-use super::{run, verdict};
+use super::{run, seeds, verdict};
 
 /// Fails with the seeds whose case gets another verdict, or other counts, after `change`.
-fn assert_same(draw: impl Fn(u64) -> Case, change: impl Fn(&mut Case)) {
+fn assert_same(range: Range<u64>, draw: impl Fn(u64) -> Case, change: impl Fn(&mut Case)) {
     let judge = |case: &Case| {
         let (report, _) = run(case);
         let findings = [&report.lost, &report.wrong, &report.late, &report.non_monotonic];
         (verdict(&report), findings.map(|finding| finding.count))
     };
-    let range = std::env::var("TALLY_TEST_SEEDS").unwrap_or_else(|_| "0..60".to_owned());
-    let (from, to) = range.split_once("..").unwrap();
 
     let mut different = Vec::new();
-    for seed in from.parse::<u64>().unwrap()..to.parse().unwrap() {
+    for seed in range.clone() {
         let mut case = draw(seed);
         let before = judge(&case);
         change(&mut case);
@@ -24,11 +24,27 @@ fn assert_same(draw: impl Fn(u64) -> Case, change: impl Fn(&mut Case)) {
             different.push(seed);
         }
     }
-    assert!(different.is_empty(), "seeds {different:?} of {range}");
+    assert!(different.is_empty(), "seeds {different:?} of {range:?}");
 }
 
 #[test]
 fn generated_requests_are_judged_like_the_same_single_step() {
+    assert_same_as_steps(seeds(0..20));
+}
+
+#[test]
+fn generated_apis_keep_their_verdict_when_paths_and_fields_are_renamed() {
+    assert_same_when_renamed(seeds(0..20));
+}
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn further_apis_keep_their_verdict_as_steps_and_when_renamed() {
+    assert_same_as_steps(20..60);
+    assert_same_when_renamed(20..60);
+}
+
+fn assert_same_as_steps(range: Range<u64>) {
     let draw = |seed| {
         let case = Case::draw(seed);
         Case {
@@ -50,11 +66,10 @@ fn generated_requests_are_judged_like_the_same_single_step() {
             ..case
         }
     };
-    assert_same(draw, |case| case.prefers_steps = true);
+    assert_same(range, draw, |case| case.prefers_steps = true);
 }
 
-#[test]
-fn generated_apis_keep_their_verdict_when_paths_and_fields_are_renamed() {
+fn assert_same_when_renamed(range: Range<u64>) {
     let draw = |seed| {
         let mut case = Case::draw(seed);
         if matches!(case.read, Read::ById | Read::StatusOnly) && !case.has_search_load && seed % 2 == 1 {
@@ -62,5 +77,5 @@ fn generated_apis_keep_their_verdict_when_paths_and_fields_are_renamed() {
         }
         case
     };
-    assert_same(draw, |case| case.has_other_names = true);
+    assert_same(range, draw, |case| case.has_other_names = true);
 }

@@ -1,5 +1,7 @@
 //! The law that harmless additions change no verdict, over runs with up to four faults at once.
 
+use std::ops::Range;
+
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tally_output::Exit;
@@ -89,9 +91,19 @@ impl Case {
 /// Each seed gives two runs. `TALLY_TEST_SEEDS=0..50000` and `--nocapture` print the counts for 100,000.
 #[test]
 fn generated_overlapping_faults_get_their_true_verdict_with_or_without_harmless_ones() {
+    assert_true_verdicts(seeds(0..30));
+}
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn further_overlapping_faults_get_their_true_verdict() {
+    assert_true_verdicts(30..120);
+}
+
+fn assert_true_verdicts(seeds: Range<u64>) {
     let (mut right, mut wrong, mut undecided) = (0, Vec::new(), 0);
     let mut changed = 0;
-    for seed in seeds() {
+    for seed in seeds.clone() {
         let random = &mut ChaCha8Rng::seed_from_u64(seed.rotate_left(16) ^ 1);
         let case = Case::draw_overlapping(seed, random);
         let mut extended = case.clone();
@@ -116,7 +128,7 @@ fn generated_overlapping_faults_get_their_true_verdict_with_or_without_harmless_
         changed += usize::from(before != after);
     }
 
-    let runs = 2 * seeds().count();
+    let runs = 2 * seeds.count();
     println!(
         "{runs} runs with overlapping faults: {right} right, {} wrong, {undecided} undecided; harmless additions changed {changed} verdicts",
         wrong.len()
@@ -130,7 +142,7 @@ fn generated_overlapping_faults_get_their_true_verdict_with_or_without_harmless_
 #[test]
 fn generated_late_recoveries_do_not_pass_if_a_harmless_fault_begins_during_the_outage() {
     let mut acquitted = Vec::new();
-    for seed in seeds() {
+    for seed in seeds(0..120) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed.rotate_left(16) ^ 2);
         let mut case = Case::draw(seed);
         let start = case.baseline_end();
