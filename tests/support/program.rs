@@ -3,9 +3,11 @@
 //! When the [`Sandbox`] is dropped, all processes of its folder are ended. A process belongs to a folder if its standard error
 //! is a log there; this does not rely on the product.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -31,6 +33,22 @@ const PATIENCE: Duration = Duration::from_mins(5);
 const PATIENCE_WITH_PROGRESS: Duration = Duration::from_mins(20);
 /// The polling interval for conditions that have no event.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The `PATH` of the commands. Tests start Python very often, and the shim of a version manager such as pyenv takes several times
+/// as long to start as the interpreter behind it, so that interpreter's folder comes first.
+static PATH: LazyLock<OsString> = LazyLock::new(|| {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
+    let with_python = folders.iter().find(|folder| folder.join("python3").is_file());
+    if with_python.is_some_and(|folder| folder.ends_with("shims")) {
+        let script = "import os, sys; print(os.path.dirname(sys.executable), end='')";
+        let output = Command::new("python3").args(["-c", script]).output().unwrap();
+        if output.status.success() {
+            folders.insert(0, String::from_utf8(output.stdout).unwrap().into());
+        }
+    }
+    std::env::join_paths(folders).unwrap()
+});
 
 /// Waits until `look` returns a value; otherwise fails and names `what`.
 pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
@@ -171,6 +189,7 @@ impl Invocation {
             .env("TALLY_STATE_DIR", self.folder.join("state"))
             .env("TMPDIR", self.folder.join("temporary"))
             .env("NO_COLOR", "1")
+            .env("PATH", &*PATH)
             .envs(self.environment.clone())
             .stdin(Stdio::null())
             .stdout(File::create(&out).unwrap())
