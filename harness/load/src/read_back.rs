@@ -18,6 +18,7 @@ mod listing;
 mod network;
 mod overwrites;
 mod pending;
+mod reassigned;
 mod record;
 mod rehearsal;
 mod reuse;

@@ -58,6 +58,7 @@ impl<'a> Subject<'a> {
                 effect: Some(Effect::Write),
                 is_acknowledged: true,
                 may_be_late: false,
+                attempts: 1,
                 span: (write.acked_at, write.acked_at),
                 session: loads.values_with_capture(position, &captured, Session::of_request),
             };

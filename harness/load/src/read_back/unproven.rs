@@ -1,8 +1,9 @@
-//! Sets aside the read-back misses that do not prove a lost write. A miss is *unproven* in three cases:
+//! Sets aside the read-back misses that do not prove a lost write. A miss is *unproven* in four cases:
 //!
 //! - The check has never been seen to pass after such a request, so the check itself may be wrong.
 //! - The reply is a listing that may have reached its page size, so the item may be on the next page.
 //! - The service may be giving one reply to every request, such as a maintenance page.
+//! - The reply for a deleted item may show a newer one, which got its id in a response that was lost.
 //!
 //! These writes are read again after all others. A miss that is still unproven then becomes a [`Doubt`]: a reason why
 //! Tally cannot tell.
@@ -13,6 +14,7 @@ use tally_request::{Presence, Values};
 use tally_trial::TrialError;
 
 use super::control::UNWRITTEN_NUMBER;
+use super::reassigned::{self, Reassigned};
 use super::{Pass, Reader, Subject, Writes, listing};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, decoded, describe};
@@ -35,6 +37,7 @@ pub(super) struct Unproven {
     /// The listing has grown since, so it was not full.
     listing_has_grown: bool,
     catch_all: CatchAllReply,
+    reassigned: Reassigned,
 }
 
 /// Whether the service gives one reply whatever it is asked, such as a maintenance page.
@@ -162,7 +165,8 @@ impl Reader<'_> {
         let unseen_request = subject.unseen_request();
         let may_be_full = is_longest_listing && found != Found::Doubled && !unproven.listing_has_grown;
         let may_be_catch_all = unproven.catch_all.consider_miss(check, exchange);
-        if unseen_request.is_none() && !may_be_full && !may_be_catch_all {
+        let may_be_reassigned = unproven.reassigned.consider_miss(subject, write, exchange, found);
+        if unseen_request.is_none() && !may_be_full && !may_be_catch_all && !may_be_reassigned {
             return false;
         }
 
@@ -171,6 +175,7 @@ impl Reader<'_> {
         unproven.doubt.get_or_insert_with(|| match unseen_request {
             Some(request) => never_held_doubt(subject, request, exchange),
             None if may_be_full => full_page_doubt(check),
+            None if may_be_reassigned => reassigned::doubt(check),
             None => catch_all_doubt(check, exchange),
         });
         true
@@ -183,10 +188,12 @@ impl Reader<'_> {
             listing_may_be_full,
             passed_by_absence,
             catch_all,
+            reassigned,
             ..
         } = pass.unproven.take();
         writes.remove_all(found);
         writes.remove_all(&pass.undecided_writes.borrow());
+        pass.unproven.get_mut().reassigned = reassigned.explain(self, pass, &writes);
 
         let listing_may_be_full = passed_by_absence || (listing_may_be_full && writes.count() > 0);
         // If further items make the listing longer, it was not full.

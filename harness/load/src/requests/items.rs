@@ -14,6 +14,7 @@ use tally_config::Effect;
 use tally_history::Spill;
 use tally_request::{Cell, Values};
 
+use super::unanswered::Unanswered;
 use crate::jars::Jars;
 use crate::rows::Rows;
 
@@ -81,6 +82,8 @@ pub(crate) struct Version {
     pub(crate) is_acknowledged: bool,
     /// An attempt got no response, so it may take effect after later changes.
     pub(crate) may_be_late: bool,
+    /// How often the request was sent.
+    pub(crate) attempts: u32,
     /// When the request was sent and when it ended, in nanoseconds.
     pub(crate) span: (u64, u64),
     /// The user's session after the step.
@@ -113,6 +116,8 @@ pub(crate) struct Table {
     keys: Spill<2>,
     /// For each key that several items share, by its hash: `[latest, second latest]` creation time.
     latest_creations: BTreeMap<u64, [u64; 2]>,
+    /// The requests that may have got a key which is not among `keys`.
+    pub(crate) unanswered: Unanswered,
     /// By how many nanoseconds the clocks of two agents may differ.
     pub(crate) clock_skew_ns: u64,
     /// Whether an agent may have created items that it did not report.
@@ -192,11 +197,12 @@ impl Items {
     /// Stores an item, if a version of it was acknowledged. It is read back by the values of `key_variables`.
     pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key_variables: &[usize]) {
         let is_acknowledged_effect = |version: &Version| version.is_acknowledged && version.effect.is_some();
-        let Some(latest) = versions.iter().rposition(is_acknowledged_effect) else {
+        let latest = versions.iter().rposition(is_acknowledged_effect);
+        if latest.is_none() && (versions.is_empty() || key_variables.is_empty()) {
             return;
-        };
-        let variables = &versions[latest].session.variables;
-        let key = (!key_variables.is_empty()).then(|| {
+        }
+        let key = latest.filter(|_| !key_variables.is_empty()).map(|latest| {
+            let variables = &versions[latest].session.variables;
             key_variables
                 .iter()
                 .flat_map(|index| [variables[*index].text(), "\n"])
@@ -213,13 +219,19 @@ impl Items {
             };
             table.keys.push([hash(key), created_at]);
         }
-        let item = Item {
+        let item = Arc::new(Item {
             user,
             versions: versions.into(),
-            latest,
+            latest: latest.unwrap_or_default(),
             key,
-        };
-        table.by_iteration.insert(iteration, Arc::new(item));
+        });
+        if !key_variables.is_empty() {
+            table.unanswered.note(iteration, &item, key_variables);
+        }
+        if latest.is_none() {
+            return;
+        }
+        table.by_iteration.insert(iteration, item);
 
         if table.by_iteration.len() > MAX_ITEMS_IN_MEMORY
             && let (Some(archive), Some(oldest)) = (&mut table.archive, table.by_iteration.first_entry())
@@ -275,7 +287,8 @@ impl Items {
 
     /// Removes all items, for an agent to hand them over.
     pub(crate) fn take(&self) -> BTreeMap<u32, Arc<Item>> {
-        let table = std::mem::take(&mut *self.lock());
+        let mut table = std::mem::take(&mut *self.lock());
+        table.by_iteration.extend(table.unanswered.into_items());
         table.by_iteration
     }
 

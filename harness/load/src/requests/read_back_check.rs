@@ -51,6 +51,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) is_atomic: bool,
     /// The placeholders in the request's path and body, which select the item.
     pub(crate) item_placeholders: Vec<Name>,
+    /// Whether its condition or `count` uses `id` or `n`, and so differs for any two writes.
+    pub(crate) compares_id_or_number: bool,
     /// Whether the check uses no unique placeholder. In a load without steps, a later write to the same item can then
     /// hide a lost one.
     pub(crate) writes_may_share_item: bool,
@@ -175,6 +177,9 @@ impl ReadBackCheck {
             unwritten_item_values: OnceLock::new(),
             observed: Mutex::default(),
             item_placeholders,
+            compares_id_or_number: (check.that.names().into_iter())
+                .chain(after.count.iter().flat_map(|count| count.names()))
+                .any(|name| matches!(name, Name::Id | Name::Number)),
             is_same_for_all_writes,
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
             needs_captured_value: request_placeholders.contains(&Name::Captured),

@@ -408,6 +408,7 @@ impl User {
             effect,
             is_acknowledged,
             may_be_late: !is_acknowledged || (done.may_repeat && was_retried),
+            attempts: done.attempts,
             span: (
                 exchange.sent.sent_ns.unwrap_or_default(),
                 exchange.sent.last_byte_ns,

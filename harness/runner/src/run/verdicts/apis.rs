@@ -6,6 +6,7 @@
 
 mod case;
 mod equivalence;
+mod ids;
 mod shop;
 
 use std::ops::Range;
@@ -290,6 +291,7 @@ fn plain() -> Case {
         seed: 1,
         is_rehearsed: true,
         has_server_ids: false,
+        reuses_ids: false,
         read: Read::ById,
         delay: Delay::None,
         login: None,

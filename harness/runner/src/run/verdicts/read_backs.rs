@@ -45,6 +45,10 @@ enum Subject {
     Forgets,
     /// Forgets, and gives the ids of the lost items to new ones.
     ReusesIds,
+    /// Correct; the id of an item is the key in the request.
+    Upserts,
+    /// The tenth write takes the id and the place of the ninth.
+    Replaces,
     Duplicates,
     Reorders,
     GrantsEverything,
@@ -228,6 +232,10 @@ impl Store {
         let (status, body) = if self.subject == Subject::RefusesEverything {
             (503, "\"busy\"".to_owned())
         } else if ["PUT", "SET", "INSERT"].iter().any(|verb| text.contains(verb)) {
+            let key = match self.subject {
+                Subject::Replaces => n - u64::from(n == 9),
+                _ => key,
+            };
             self.writes
                 .borrow_mut()
                 .entry(key)
@@ -241,10 +249,10 @@ impl Store {
                     .filter(|write| write.0 > self.middle)
                     .count() as u64
             };
-            let id = if self.subject == Subject::ReusesIds && now > self.middle {
-                since_crash()
-            } else {
-                n
+            let id = match self.subject {
+                Subject::ReusesIds if now > self.middle => since_crash(),
+                Subject::Upserts | Subject::Replaces => key,
+                _ => n,
             };
             (200, format!(r#"{{"id": {id}}}"#))
         } else {
@@ -454,6 +462,45 @@ fn an_id_that_is_given_again_after_a_crash_proves_nothing() {
         for (form, text) in [(Form::Captured, plain), (Form::Scenario, steps)] {
             let store = Store::new(form, subject, 1_000, 1);
             assert_eq!(verdict(tally_faults::format(), &text, &store), exit, "{form:?}");
+        }
+    }
+}
+
+#[test]
+fn an_id_that_is_given_again_without_a_fault_proves_nothing_unless_the_writes_are_upserts() {
+    let directory = tempfile::tempdir().unwrap();
+    let keys = directory.path().join("keys.csv");
+    std::fs::write(&keys, "key\n1\n2\n3\n").unwrap();
+    let data = format!("data = '{}'\n", keys.display());
+
+    for (data, path, of_upserts) in [
+        ("", "/{{ id }}", Exit::Pass),
+        ("", "/case-1", Exit::Pass),
+        (&data, "/case-{{ row.key }}?note={{ n }}", Exit::Pass),
+        // Nothing in the experiment says that these writes are meant to replace each other.
+        ("", "/case-1?note={{ n }}", Exit::Inconclusive),
+    ] {
+        let plain = format!("{data}request = 'PUT {path}'\ncapture = \"json('$.id')\"");
+        let steps = format!(
+            "{data}steps = [{{ effect = 'write', request = 'PUT {path}', capture.v = \"json('$.id')\" }}]"
+        );
+        for (form, write, id) in [(Form::Captured, plain, "captured"), (Form::Scenario, steps, "v")] {
+            for (subject, exit) in [
+                (Subject::Upserts, of_upserts),
+                (Subject::Replaces, Exit::Inconclusive),
+            ] {
+                let text = Form::Captured
+                    .text(subject, 20, 1_000, 1)
+                    .replace("json('$.value') == n", "status == 200")
+                    .replace("request = 'PUT /{{ id }}'\ncapture = \"json('$.id')\"", &write)
+                    .replace("captured", id);
+                let store = Store::new(form, subject, 1_000, 1);
+                assert_eq!(
+                    verdict(tally_faults::format(), &text, &store),
+                    exit,
+                    "{subject:?}\n{text}"
+                );
+            }
         }
     }
 }

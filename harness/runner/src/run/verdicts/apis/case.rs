@@ -93,6 +93,8 @@ pub(super) enum Defect {
     IgnoresUpdates,
     IgnoresDeletes,
     StoresNothing,
+    /// Each creation whose number is a multiple of this one removes the newest item, and gets its id.
+    Replaces(usize),
     /// After the load, every read gets 500.
     FailsReads,
     /// The same for the items from before the crash.
@@ -114,6 +116,8 @@ pub(super) struct Case {
     pub(super) seed: u64,
     pub(super) is_rehearsed: bool,
     pub(super) has_server_ids: bool,
+    /// A new item gets the id of a deleted one, if there is one.
+    pub(super) reuses_ids: bool,
     pub(super) read: Read,
     pub(super) delay: Delay,
     pub(super) login: Option<Login>,
@@ -242,6 +246,7 @@ impl Case {
             defect: random.random_bool(0.6).then_some(defect),
             marks: pick(random, &[Marks::Flags, Marks::SparseFlags, Marks::State]),
             checks_total: random.random_bool(0.3),
+            reuses_ids: false,
             rename: None,
             is_slow_to_load: false,
             reads_early: false,

@@ -306,7 +306,7 @@ impl<'a> Shop<'a> {
         }
 
         if route == "create" {
-            let id = (state.items.len() + 1).to_string();
+            let id = self.assign_id(state);
             state.items.push(Item {
                 key: if case.has_server_ids { id } else { key.to_owned() },
                 name: key.to_owned(),
@@ -316,7 +316,7 @@ impl<'a> Shop<'a> {
                 stored: Vec::new(),
             });
         }
-        let index = (state.items.iter()).position(|item| item.key == key);
+        let index = (state.items.iter()).rposition(|item| item.key == key);
         let index = if route == "create" {
             state.items.len() - 1
         } else {
@@ -324,7 +324,28 @@ impl<'a> Shop<'a> {
         };
         self.change(state, index, route, price, is_acknowledged);
         let is_accepted = route == "create" && matches!(case.delay, Delay::Accepted { .. });
-        (if is_accepted { 202 } else { 200 }, json!({ "id": index + 1 }))
+        let id = state.items[index].key.parse().unwrap_or(index + 1);
+        (if is_accepted { 202 } else { 200 }, json!({ "id": id }))
+    }
+
+    /// The id of the item that is being created.
+    fn assign_id(&self, state: &mut State) -> String {
+        let number = state.items.len() + 1;
+        if let Some(Defect::Replaces(every)) = self.case.defect
+            && number.is_multiple_of(every)
+            && let Some(newest) = state.items.last_mut().filter(|item| item.is_of_load)
+        {
+            newest.stored.clear();
+            return newest.key.clone();
+        }
+
+        let is_free = |key: &str| {
+            let holder = state.items.iter().rfind(|item| item.key == key);
+            holder.is_some_and(|item| item.real().is_deleted)
+        };
+        let mut keys = state.items.iter().map(|item| &item.key);
+        let freed = keys.find(|key| self.case.reuses_ids && is_free(key));
+        freed.cloned().unwrap_or_else(|| number.to_string())
     }
 
     fn fails_read(&self, state: &State, route: &str, key: &str) -> bool {
@@ -397,7 +418,7 @@ impl<'a> Shop<'a> {
             }
             Some(fields.to_json(&item.name, case.marks))
         };
-        let item = items.iter().find(|item| item.key == key);
+        let item = items.iter().rfind(|item| item.key == key);
         let is_pending = matches!(case.delay, Delay::Accepted { .. })
             && item
                 .and_then(|item| item.stored.first())
