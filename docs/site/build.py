@@ -111,7 +111,8 @@ def build(out: Path) -> None:
         sources = Path(book, "src")
         titles = copy_reachable(sources)
         (sources / "SUMMARY.md").write_text(summary(titles), encoding="utf-8")
-        shutil.copy(ROOT / "docs/site/book.toml", book)
+        for name in ["book.toml", "site.css"]:
+            shutil.copy(ROOT / "docs/site" / name, book)
         subprocess.run(["mdbook", "build", book, "--dest-dir", out], check=True)
     print(f"{len(titles)} pages: {out / 'index.html'}")
 
