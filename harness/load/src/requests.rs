@@ -16,7 +16,6 @@ mod read_back_check;
 pub(crate) mod sample_replies;
 mod steps;
 mod tolerances;
-mod unanswered;
 mod variables;
 
 use std::cell::Cell;

@@ -3,6 +3,8 @@
 //! An *item* is what one iteration creates in the service, such as an order. Each request that may change it adds a
 //! *version*.
 
+mod unanswered;
+
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
@@ -14,7 +16,7 @@ use tally_config::Effect;
 use tally_history::Spill;
 use tally_request::{Cell, Values};
 
-use super::unanswered::Unanswered;
+use self::unanswered::Unanswered;
 use crate::jars::Jars;
 use crate::rows::Rows;
 

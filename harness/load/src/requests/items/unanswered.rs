@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tally_config::Effect;
 use tally_request::CellType;
 
-use super::items::{Item, Version};
+use super::{Item, Version};
 
 /// How many such requests are kept. Each is compared with the reply for every deleted item that seems to be back.
 const MAX_KEPT: usize = 1_024;
