@@ -13,7 +13,7 @@ pages=docs/benchmarks
 
 # Name, minutes without building, command.
 topics=(
-  'builds 55 tests/builds "$CARGO_TARGET_DIR"'
+  'builds 45 tests/builds "$CARGO_TARGET_DIR"'
   'workloads 9 cargo bench workloads'
   'k6 5 tests/zoo/bench.py k6 "$TALLY"'
   'h2load 3 tests/zoo/bench.py h2load "$TALLY"'
@@ -26,8 +26,8 @@ topics=(
   'scenario-cpu 1 tests/zoo/scenario.py cpu "$TALLY"'
   'scenario-memory 2 tests/zoo/scenario.py memory "$TALLY"'
   'soak 3 tests/zoo/scenario.py flat "$TALLY"'
-  'long-runs 22 tests/benchmarks/soak.py "$TALLY"'
-  'killed-run 2 tests/benchmarks/killed_soak.py "$TALLY"'
+  'long-runs 28 tests/benchmarks/soak.py "$TALLY"'
+  'killed-run 3 tests/benchmarks/killed_soak.py "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
   'coordinator 1 tests/benchmarks/coordinator.py "$TALLY"'
   'containers 2 tests/benchmarks/containers.py "$TALLY"'
