@@ -162,3 +162,17 @@ fn an_unpaired_interval_covers_less_if_the_arms_differ_in_spread() {
     };
     assert_eq!((0..16).filter(misses).count(), 2);
 }
+
+#[test]
+fn an_unpaired_shift_in_a_family_has_a_wider_interval() {
+    // The differences are the numbers from 0 to 99, so each bound counts those that lie outside it.
+    let base: Vec<f64> = (0..10).map(|trial| f64::from(-trial)).collect();
+    let other: Vec<f64> = (0..10).map(|trial| f64::from(10 * trial)).collect();
+    for (family_size, bounds) in [(1, (23.0, 76.0)), (4, (17.0, 82.0))] {
+        let interval = unpaired_shift(&base, &other, family_size)
+            .unwrap()
+            .interval
+            .unwrap();
+        assert_eq!((interval.low, interval.high), bounds, "{family_size}");
+    }
+}
