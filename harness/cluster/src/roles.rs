@@ -352,3 +352,6 @@ impl Drop for Observer {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -238,4 +238,23 @@ mod tests {
             assert_eq!(ticks, [others, contended, throttled], "{own} of our own");
         }
     }
+
+    /// The bound is the time that has passed, so it holds on a machine of any speed.
+    #[test]
+    fn each_interval_counts_once() {
+        let (running, until) = std::sync::mpsc::sync_channel(0);
+        let begun = std::time::Instant::now();
+        let observer = std::thread::spawn(move || observe(false, &until));
+        // The length of the observation is the input of this test; it does not wait for anything.
+        std::thread::sleep(SAMPLE_INTERVAL * 4);
+        drop(running);
+
+        let observed = Duration::from_nanos(observer.join().unwrap().unwrap().length);
+        // The kernel's accounting is not exact, but intervals that overlap add up to more than twice the time.
+        assert!(
+            observed < begun.elapsed() * 2,
+            "{observed:?} in {:?}",
+            begun.elapsed()
+        );
+    }
 }

@@ -183,6 +183,27 @@ fn a_stalled_generator_invalidates_only_the_timings() {
     assert!(done.out.contains("generator was late"), "{}", done.out);
 }
 
+/// A run replaces its own supervisor, at the address where its clients are waiting for answers.
+#[test]
+fn a_backlog_outlives_the_supervisor() {
+    const EXPERIMENT: &str = r#"version = 1
+name = "x"
+phases = { warmup = "0s", measure = "1s", drain = "60s" }
+platform = { protocol = "none", scaler = "fixed-1", work = { kind = "delay", mean = "500ms", dist = "fixed" } }
+load = [{ name = "sums", rate = "10/s", expr = { kind = "flat", ops = ["+"] } }]"#;
+    let _turn = turn();
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("x.toml", EXPERIMENT);
+    let mut job = sandbox.start(&["run", &file]);
+    job.says("load sent");
+    let members = sandbox.members();
+    let supervisor = members.iter().find(|member| member.name == "supervisor").unwrap();
+    send(supervisor.process, Signal::KILL);
+    job.says("another took its place");
+    job.wait().expect(0);
+    sandbox.is_deserted();
+}
+
 /// A fault hits each role; the platform notices every one and recovers.
 #[test]
 fn every_role_can_be_hit_and_recovers() {

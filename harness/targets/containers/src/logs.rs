@@ -223,4 +223,21 @@ mod tests {
              2026-01-01T10:00:05.600000Z start started\n"
         );
     }
+
+    #[test]
+    fn each_pod_that_leaves_is_noted_once() {
+        let now = journal::parse_time("2026-01-01T10:00:05Z").unwrap();
+        let mut lifecycle = Lifecycle::default();
+        for (name, is_leaving) in [("a", false), ("a", true), ("a", true), ("b", false), ("b", true)] {
+            let pod = Instance {
+                name: name.to_owned(),
+                status: "terminating".to_owned(),
+                is_leaving,
+                ..Instance::default()
+            };
+            lifecycle.observe(&pod, now);
+        }
+        let notes: Vec<_> = lifecycle.events.iter().map(|(.., text)| text.as_str()).collect();
+        assert_eq!(notes, ["pod a is terminating", "pod b is terminating"]);
+    }
 }

@@ -144,6 +144,17 @@ mod tests {
     }
 
     #[test]
+    fn a_container_that_ended_again_reports_its_second_termination() {
+        let pod = json!({ "status": { "containerStatuses": [{
+            "name": "tally", "image": "tally:dev", "imageID": "", "ready": false, "restartCount": 1,
+            "state": { "terminated": { "exitCode": 137, "reason": "OOMKilled" } },
+            "lastState": { "terminated": { "exitCode": 1, "reason": "Error" } },
+        }] } });
+        let fact = PodSummary::read(&serde_json::from_value(pod).unwrap());
+        assert_eq!(fact.last_termination, "exit code 137 (OOMKilled)");
+    }
+
+    #[test]
     fn a_missing_image_is_told_from_a_slow_start() {
         let missing = |reason: &str| {
             let pod = json!({ "status": { "containerStatuses": [{
