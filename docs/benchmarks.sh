@@ -5,7 +5,8 @@
 #   docs/benchmarks.sh TOPIC...   these topics, even if already measured
 #   docs/benchmarks.sh --list     the topics, roughly how long each takes, and its command
 #
-# Needs an idle machine, `tests/zoo/install --tools` for the other load generators, and Docker for the topics on kind.
+# Needs an idle machine, `tests/zoo/install --tools` for the other load generators, `examples/known-bugs/install` with and without
+# --findings for the hunts, and Docker for the topics on kind.
 # A topic's table is what its command prints as Markdown; it goes between `<!-- TOPIC -->` and `<!-- /TOPIC -->`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -36,6 +37,8 @@ topics=(
   'checkers 1 tests/zoo/checkers.py "$TALLY"'
   'disk 1 tests/service/crash-states --cost "$TALLY"'
   'read-back 3 tests/zoo/read_back.py "$TALLY" --writes 30000 300000'
+  'hunt 30 tests/benchmarks/hunt.py "$TALLY" --only "^(planted|real|under-load)/" --jobs 5 --totals'
+  'false-alarms 11 tests/benchmarks/hunt.py "$TALLY" --only ^correct/ --jobs 9 --totals'
   'rehearsal 1 tests/benchmarks/rehearsal.py "$TALLY" 3'
   'logs 2 tests/benchmarks/logs.py "$TALLY"'
   'functions 4 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'

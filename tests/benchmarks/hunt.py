@@ -2,8 +2,8 @@
 """Counts the bugs that `tally hunt` finds from files that name no call, path, order or moment.
 
 Prints a Markdown table with a column for each binary. The faults of each subject are replaced by one schedule, whose
-order the seed draws. Real systems need `examples/known-bugs/install`, with and without --findings, and the first
-one's `bin` on the PATH. A finding without the symptom of the subject's known bug is counted apart.
+order the seed draws. Real systems need `examples/known-bugs/install`, with and without --findings.
+A finding without the symptom of the subject's known bug is counted apart.
 A hunt that has its result in --out already, for the same binary, file, seed and budget, is not repeated.
 """
 
@@ -16,6 +16,7 @@ import runpy
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -24,6 +25,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+CACHE = Path("/opt") if os.getuid() == 0 else Path.home() / ".cache"
+SERVERS = Path(os.environ.get("TALLY_KNOWN_BUGS", CACHE / "tally-known-bugs"))
 STORE = "tests/hunt/store.toml"
 STORAGE = ("power-loss", "kill", "stop", "disk-full", "disk-fail")
 LOST = r"\Alost"
@@ -106,12 +109,9 @@ def subjects():
 
 
 def environment(subject):
-    """The findings have their own Python, in a subfolder of that of the known bugs."""
-    path = os.get_exec_path()
-    if subject.file.startswith("examples/findings"):
-        folders = [Path(entry).parent / "findings/bin" for entry in path]
-        path = [str(folder) for folder in folders if folder.is_dir()] + path
-    return os.environ | {"PATH": os.pathsep.join(path)}
+    """Puts the installed servers on the PATH. The findings have their own, and their own Python."""
+    folders = [SERVERS / "findings/bin"] if subject.file.startswith("examples/findings") else []
+    return os.environ | {"PATH": os.pathsep.join(map(str, [*folders, SERVERS / "bin", *os.get_exec_path()]))}
 
 
 def hunt(tally, subject, seed, folder, shrink):
@@ -201,7 +201,8 @@ def total(hunts):
 
 
 def print_table(chosen, futures, args):
-    print("| subject |", " | ".join(map(str, args.tally)), "|\n|---|" + "---|" * len(args.tally))
+    headings = map(str, args.tally) if len(args.tally) > 1 else ["result"]
+    print("| subject |", " | ".join(headings), "|\n|---|" + "---|" * len(args.tally))
     groups: dict[str, list] = {}
 
     for subject in chosen:
@@ -211,7 +212,7 @@ def print_table(chosen, futures, args):
             results = [futures[subject.name, tally, seed].result() for seed in args.seeds]
             column.extend((subject, result) for result in results if result)
             cells.append("; ".join(result.text if result else "not run" for result in results))
-        print(f"| {subject.name} |", " | ".join(cells), "|", flush=True)
+        print(f"| {subject.name} |", " | ".join(cells), "|", file=sys.stderr if args.totals else None, flush=True)
 
     for group, columns in groups.items():
         print(f"| **{group}** |", " | ".join(map(total, columns)), "|")
@@ -225,6 +226,7 @@ def main():
     parser.add_argument("--budget", type=int, help="seconds for each hunt, instead of 100 or 600")
     parser.add_argument("--shrink", action="store_true", help="also shrink each finding, and count how often it recurs")
     parser.add_argument("--jobs", type=int, default=1, help="hunts at once; they slow down if the CPUs are busy")
+    parser.add_argument("--totals", action="store_true", help="print the rows of single subjects to standard error")
     parser.add_argument("--out", type=Path, help="the folder for the hunts, to resume from; default: a temporary one")
     args = parser.parse_args()
 
@@ -234,6 +236,9 @@ def main():
     digests = {tally: hashlib.sha256(tally.read_bytes()).hexdigest()[:8] for tally in args.tally}
     if not chosen:
         parser.error("--only matches no subject")
+    needs_servers = any(subject.file != STORE for subject in chosen)
+    if needs_servers and not all((SERVERS / folder).is_dir() for folder in ("bin", "findings/bin")):
+        parser.error("real systems need `examples/known-bugs/install`, with and without --findings")
     if args.jobs < 1:
         parser.error("--jobs must be at least 1")
     if len(set(digests.values())) < len(args.tally) or len(set(args.seeds)) < len(args.seeds):
