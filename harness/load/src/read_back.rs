@@ -22,6 +22,7 @@ mod reassigned;
 mod record;
 mod rehearsal;
 mod reuse;
+mod rivals;
 mod rounds;
 mod settle;
 mod subject;
@@ -90,6 +91,8 @@ struct Pass<'a> {
     /// The writes that wait for `empty_reply` to be decided.
     undecided_writes: RefCell<Writes>,
     overwrites: RefCell<Overwrites>,
+    /// Whether a deleted item that seems to be back may be that of another load or step.
+    may_find_rival_item: bool,
     /// The misses that do not prove a loss yet.
     unproven: RefCell<unproven::Unproven>,
 }
@@ -169,6 +172,8 @@ impl Reader<'_> {
                     empty_reply: EmptyReply::Undecided,
                     undecided_writes: RefCell::default(),
                     overwrites: RefCell::default(),
+                    may_find_rival_item: early_pace.is_none()
+                        && self.may_find_rival_item(load_index, check, &writes),
                     unproven: RefCell::default(),
                 };
                 writes = self.run_with_control(&mut pass, &writes)?;
@@ -230,6 +235,7 @@ impl Reader<'_> {
             found.add_all(&self.run_on_nodes(pass, &undecided)?);
             found.add_all(&self.settle_unproven(pass, &found)?);
             self.check_reuse(pass, &found)?;
+            self.check_rivals(pass, &found)?;
             if pass.check.is_atomic {
                 self.read_interrupted(pass, write)?;
             }

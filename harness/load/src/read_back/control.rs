@@ -4,6 +4,8 @@
 //! answers 200 for every id. So a control with the result `Found::Kept` has failed. If no unused key can be made up,
 //! the check is evaluated on the empty reply of the protocol instead.
 
+use std::ops::Range;
+
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
 use tally_request::{Cell, Name, Values};
@@ -281,17 +283,27 @@ fn judge_empty_reply(
     (record, EmptyReply::Missing(Empty::Nothing))
 }
 
-/// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another
-/// end. None if it is too short for either.
-fn unwritten_id(id: &str) -> Option<String> {
-    // Only the last run of letters and digits changes, such as the `12` of `/notes/12/`.
+/// Where the last run of letters and digits of `id` is, such as the `12` of `/notes/12/`.
+fn last_word(id: &str) -> Range<usize> {
     let end = id.trim_end_matches(|c: char| !c.is_ascii_alphanumeric()).len();
     let start = id[..end]
         .trim_end_matches(|c: char| c.is_ascii_alphanumeric())
         .len();
+    start..end
+}
+
+/// The number at the end of `id`, if it is taken as serial: it has up to nine digits, and so is below [`UNWRITTEN_NUMBER`].
+pub(super) fn serial_number(id: &str) -> Option<u32> {
+    let word = &id[last_word(id)];
+    word.parse().ok().filter(|_| word.len() < 10)
+}
+
+/// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another
+/// end. None if it is too short for either.
+fn unwritten_id(id: &str) -> Option<String> {
+    let Range { start, end } = last_word(id);
     let word = &id[start..end];
-    // A number of up to nine digits is taken as serial, and is below the ten-digit replacement.
-    let other = if word.len() < 10 && word.parse::<u32>().is_ok() {
+    let other = if serial_number(id).is_some() {
         UNWRITTEN_NUMBER.to_string()
     } else {
         let (head, tail) = word.split_at(word.len().checked_sub(CHANGED_SUFFIX_CHARS)?);

@@ -10,6 +10,7 @@ use tally_history::{FaultRecord, Result, Spill};
 use tally_request::{Cell, Name};
 
 use super::{Pass, Reader, Subject, Writes, blame};
+use crate::requests::{BoundLoads, ReadBackCheck};
 use crate::scenario::read_back::reads_assigned_key;
 
 /// Two writes that got the same id, as indices in the order of acknowledgement.
@@ -41,7 +42,29 @@ fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(value)
 }
 
+/// Whether `check` selects an item only by what the service assigned to it.
+pub(super) fn reads_assigned_id(loads: &BoundLoads, load: u16, check: &ReadBackCheck) -> bool {
+    let placeholders = &check.item_placeholders;
+    let is_chosen_by_tally = |name: &Name| matches!(name, Name::Id | Name::Number | Name::Row(_));
+    (placeholders.contains(&Name::Captured) || reads_assigned_key(loads, load, check))
+        && !placeholders.iter().any(is_chosen_by_tally)
+}
+
+impl Subject<'_> {
+    /// Whether the two writes agree in something that may select the item of an upsert.
+    pub(super) fn may_upsert_same_item(&self, other: &Self) -> bool {
+        let mut selectors = Selector::ALL.into_iter();
+        selectors.any(|selector| {
+            selector
+                .of(self)
+                .is_some_and(|value| selector.of(other) == Some(value))
+        })
+    }
+}
+
 impl Selector {
+    const ALL: [Self; 3] = [Self::Request, Self::Row, Self::User];
+
     /// A hash of its value in the write that created the item; `None` if the load has no such thing.
     fn of(self, subject: &Subject<'_>) -> Option<u64> {
         let creation = &subject.item.versions[0];
@@ -67,11 +90,7 @@ impl Reader<'_> {
     /// Records that the check proves nothing if two of the `found` writes got the same id, and the later may have taken the
     /// place of the earlier.
     pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
-        let placeholders = &pass.check.item_placeholders;
-        let is_chosen_by_tally = |name: &Name| matches!(name, Name::Id | Name::Number | Name::Row(_));
-        let reads_id =
-            placeholders.contains(&Name::Captured) || reads_assigned_key(self.loads, pass.load, pass.check);
-        if !reads_id || placeholders.iter().any(is_chosen_by_tally) {
+        if !reads_assigned_id(self.loads, pass.load, pass.check) {
             return Ok(());
         }
 
@@ -122,7 +141,7 @@ impl Reader<'_> {
             if fault.is_some() {
                 across_fault.get_or_insert(repeat);
             } else if self.look_alike(pass, earlier, later) {
-                let mut selectors = [Selector::Request, Selector::Row, Selector::User].into_iter();
+                let mut selectors = Selector::ALL.into_iter();
                 let are_upserts = selectors.any(|selector| self.decides_id(pass, selector, ids));
                 return (!are_upserts).then_some(repeat);
             } else {
@@ -132,7 +151,7 @@ impl Reader<'_> {
         across_fault.filter(|_| !repeats_without_fault)
     }
 
-    fn fault_between(&self, one: u32, other: u32) -> Option<&FaultRecord> {
+    pub(super) fn fault_between(&self, one: u32, other: u32) -> Option<&FaultRecord> {
         let [one, other] = [one, other].map(|write| self.recorder.acked(write).0.acked_at);
         self.faults.iter().find(|fault| {
             let begin = fault.effective.as_ref().map_or(u64::MAX, |effect| effect.at);

@@ -127,9 +127,14 @@ impl<'a> Subject<'a> {
         })
     }
 
+    /// Whether this write is the first of its item.
+    pub(super) fn is_creation(&self) -> bool {
+        self.item.versions[0].n == self.write.position.n
+    }
+
     /// The key that the service gave to the item which this write created; none if a step may have deleted it since.
     pub(super) fn assigned_key(&self) -> Option<&str> {
-        let is_kept = self.item.versions[0].n == self.write.position.n && !self.has_effect(Effect::Delete);
+        let is_kept = self.is_creation() && !self.has_effect(Effect::Delete);
         self.item.key.as_deref().filter(|_| is_kept)
     }
 

@@ -3,7 +3,7 @@
 //! - The check has never been seen to pass after such a request, so the check itself may be wrong.
 //! - The reply is a listing that may have reached its page size, so the item may be on the next page.
 //! - The service may be giving one reply to every request, such as a maintenance page.
-//! - The reply for a deleted item may show a newer one, which got its id in a response that was lost.
+//! - The reply for a deleted item may show a newer one, which got its id in a lost response, or from another load.
 //!
 //! These writes are read again after all others. A miss that is still unproven then becomes a [`Doubt`]: a reason why
 //! Tally cannot tell.
@@ -15,7 +15,7 @@ use tally_trial::TrialError;
 
 use super::control::UNWRITTEN_NUMBER;
 use super::reassigned::{self, Reassigned};
-use super::{Pass, Reader, Subject, Writes, listing};
+use super::{Pass, Reader, Subject, Writes, listing, rivals};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, decoded, describe};
 use crate::requests::ReadBackCheck;
@@ -165,7 +165,9 @@ impl Reader<'_> {
         let unseen_request = subject.unseen_request();
         let may_be_full = is_longest_listing && found != Found::Doubled && !unproven.listing_has_grown;
         let may_be_catch_all = unproven.catch_all.consider_miss(check, exchange);
-        let may_be_reassigned = unproven.reassigned.consider_miss(subject, write, exchange, found);
+        let may_be_rival = pass.may_find_rival_item && found != Found::Doubled && subject.may_have_freed_id();
+        let may_be_reassigned =
+            may_be_rival || unproven.reassigned.consider_miss(subject, write, exchange, found);
         if unseen_request.is_none() && !may_be_full && !may_be_catch_all && !may_be_reassigned {
             return false;
         }
@@ -175,6 +177,7 @@ impl Reader<'_> {
         unproven.doubt.get_or_insert_with(|| match unseen_request {
             Some(request) => never_held_doubt(subject, request, exchange),
             None if may_be_full => full_page_doubt(check),
+            None if may_be_rival => rivals::doubt(check),
             None if may_be_reassigned => reassigned::doubt(check),
             None => catch_all_doubt(check, exchange),
         });

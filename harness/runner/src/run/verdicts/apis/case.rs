@@ -6,6 +6,9 @@ use rand_chacha::ChaCha8Rng;
 /// What a rename appends to the name of an item.
 pub(super) const RENAMED: &str = "-renamed";
 
+/// The header by which the API knows the requests of a [`Rival`].
+pub(super) const RIVAL_HEADER: &str = "x-rival";
+
 /// Other names for the API's paths and fields, which suggest something else than they are.
 pub(super) const OTHER_PATHS: [(&str, &str); 6] = [
     (" /create/", " /query/"),
@@ -111,6 +114,14 @@ pub(super) enum Victim {
     Applied,
 }
 
+/// A second load that creates items at the same endpoint. They get the ids of deleted and lost ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rival {
+    Unchecked,
+    /// It captures its ids, and has the same check.
+    Checked,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) seed: u64,
@@ -118,6 +129,7 @@ pub(super) struct Case {
     pub(super) has_server_ids: bool,
     /// A new item gets the id of a deleted one, if there is one.
     pub(super) reuses_ids: bool,
+    pub(super) rival: Option<Rival>,
     pub(super) read: Read,
     pub(super) delay: Delay,
     pub(super) login: Option<Login>,
@@ -247,6 +259,7 @@ impl Case {
             marks: pick(random, &[Marks::Flags, Marks::SparseFlags, Marks::State]),
             checks_total: random.random_bool(0.3),
             reuses_ids: false,
+            rival: None,
             rename: None,
             is_slow_to_load: false,
             reads_early: false,
@@ -312,7 +325,13 @@ impl Case {
                 "[[load]]\nname = 'search'\nrate = '10/s'\nrequest = 'POST /search/{{{{ id }}}}'\n{capture}"
             );
         }
+        if let Some(rival) = self.rival {
+            text += &self.rival_load(rival, create);
+        }
         text += &self.check(if self.rename.is_some() { "{{ name }}" } else { key });
+        if self.rival == Some(Rival::Unchecked) {
+            text += "load = 'shop'\n";
+        }
         if self.has_other_names {
             for (path, other) in OTHER_PATHS {
                 text = text.replace(path, other);
@@ -324,6 +343,22 @@ impl Case {
             }
         }
         text + self.check_keys
+    }
+
+    fn rival_load(&self, rival: Rival, create: &str) -> String {
+        let mut text = format!("[[load]]\nname = 'rival'\nrate = '10/s'\nheaders.{RIVAL_HEADER} = 'yes'\n");
+        let mut request = match rival {
+            Rival::Checked => create.to_owned(),
+            Rival::Unchecked => create.lines().next().unwrap().to_owned(),
+        };
+        if self.has_steps() {
+            text += "set.price = 1\n[[load.steps]]\nname = 'create'\n";
+            if rival == Rival::Checked {
+                text += "effect = 'write'\n";
+            }
+            request = request.replace("/1'", "/{{ price }}'");
+        }
+        text + &request + "\n"
     }
 
     fn steps(&self, create: &str, key: &str) -> String {

@@ -2,7 +2,7 @@
 
 use tally_output::Exit;
 
-use super::case::{Case, Defect, Delay, Read, Step, Victim};
+use super::case::{Case, Defect, Delay, Read, Rival, Step, Victim};
 use super::{plain, run, seeds, verdict};
 
 /// A drawn flow on a correct API that assigns ids and removes deleted items at once. Its crash leaves a creation unanswered.
@@ -91,6 +91,83 @@ fn an_api_that_gives_the_id_of_a_dropped_item_to_the_next_never_passes() {
                 };
                 assert_eq!(verdict(&run(&case).0), exit, "{case:?}");
             }
+        }
+    }
+}
+
+/// A drawn flow without a lost response, beside a rival.
+fn draw_with_rival(seed: u64, read: Read, rival: Rival) -> Case {
+    Case {
+        rival: Some(rival),
+        victim: Victim::Refused,
+        ..draw(seed, read)
+    }
+}
+
+#[test]
+fn generated_apis_are_not_accused_for_giving_a_freed_id_to_another_load() {
+    let mut undecided = 0;
+    for seed in seeds(0..10) {
+        for rival in [Rival::Unchecked, Rival::Checked] {
+            let judge = |read| {
+                let case = Case {
+                    pay: None,
+                    ..draw_with_rival(seed, read, rival)
+                };
+                verdict(&run(&case).0)
+            };
+            assert_eq!(judge(Read::ById), Exit::Pass, "seed {seed}, {rival:?}");
+            let by_status = judge(Read::StatusOnly);
+            assert!(
+                [Exit::Pass, Exit::Inconclusive].contains(&by_status),
+                "seed {seed}, {rival:?}"
+            );
+            undecided += usize::from(rival == Rival::Checked && by_status == Exit::Inconclusive);
+        }
+    }
+    assert!(undecided > 0, "no rival got a freed id");
+}
+
+#[test]
+fn generated_apis_never_pass_by_giving_a_lost_id_to_another_load() {
+    for seed in seeds(0..10) {
+        for rival in [Rival::Unchecked, Rival::Checked] {
+            let judge = |read, defect| {
+                let case = Case {
+                    price: None,
+                    checks_price: false,
+                    pay: None,
+                    delete: None,
+                    defect,
+                    // Just after a creation of the load, so that the rival loses nothing.
+                    crash: (8, 1),
+                    ..draw_with_rival(seed, read, rival)
+                };
+                let (report, truth) = run(&case);
+                (verdict(&report), truth.exit)
+            };
+            let loss = Some(Defect::LosesLatest(1));
+            assert_eq!(
+                judge(Read::ById, loss),
+                (Exit::Unsafe, Exit::Unsafe),
+                "seed {seed}, {rival:?}"
+            );
+            assert_eq!(
+                judge(Read::StatusOnly, loss),
+                (Exit::Inconclusive, Exit::Unsafe),
+                "seed {seed}, {rival:?}"
+            );
+
+            // Ids that are known not to repeat leave no doubt.
+            let without_loss = match rival {
+                Rival::Checked => Exit::Pass,
+                Rival::Unchecked => Exit::Inconclusive,
+            };
+            assert_eq!(
+                judge(Read::StatusOnly, None).0,
+                without_loss,
+                "seed {seed}, {rival:?}"
+            );
         }
     }
 }

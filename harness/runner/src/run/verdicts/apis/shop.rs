@@ -9,7 +9,8 @@ use tally_load::{Pace, Transport, WriteRequest};
 use tally_trial::TrialError;
 
 use super::case::{
-    Case, Defect, Delay, Login, Marks, OTHER_FIELDS, OTHER_PATHS, RENAMED, Read, Step, Victim,
+    Case, Defect, Delay, Login, Marks, OTHER_FIELDS, OTHER_PATHS, RENAMED, RIVAL_HEADER, Read, Rival, Step,
+    Victim,
 };
 
 const MILLISECOND: u64 = 1_000_000;
@@ -306,11 +307,12 @@ impl<'a> Shop<'a> {
         }
 
         if route == "create" {
-            let id = self.assign_id(state);
+            let is_rival = request.contains(RIVAL_HEADER);
+            let id = self.assign_id(state, is_rival);
             state.items.push(Item {
                 key: if case.has_server_ids { id } else { key.to_owned() },
                 name: key.to_owned(),
-                is_of_load: state.is_under_load,
+                is_of_load: state.is_under_load && !(is_rival && case.rival == Some(Rival::Unchecked)),
                 promises: Vec::new(),
                 possible: None,
                 stored: Vec::new(),
@@ -329,7 +331,7 @@ impl<'a> Shop<'a> {
     }
 
     /// The id of the item that is being created.
-    fn assign_id(&self, state: &mut State) -> String {
+    fn assign_id(&self, state: &mut State, is_rival: bool) -> String {
         let number = state.items.len() + 1;
         if let Some(Defect::Replaces(every)) = self.case.defect
             && number.is_multiple_of(every)
@@ -341,10 +343,10 @@ impl<'a> Shop<'a> {
 
         let is_free = |key: &str| {
             let holder = state.items.iter().rfind(|item| item.key == key);
-            holder.is_some_and(|item| item.real().is_deleted)
+            holder.is_some_and(|item| item.real().is_deleted || (is_rival && !item.real().exists))
         };
         let mut keys = state.items.iter().map(|item| &item.key);
-        let freed = keys.find(|key| self.case.reuses_ids && is_free(key));
+        let freed = keys.find(|key| (self.case.reuses_ids || is_rival) && is_free(key));
         freed.cloned().unwrap_or_else(|| number.to_string())
     }
 
