@@ -57,6 +57,7 @@ topics=(
   'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
   'kubernetes 125 "$TALLY" evaluate --target kind --only card,functions --out reports/results'
   'unweighted 20 TALLY_KIND_CPU_WEIGHTS=off "$TALLY" evaluate --target kind --only quorum --out reports/results/unweighted'
+  'lost-node 22 "$TALLY" evaluate --target kind --only lost-node --out reports/results/lost-node'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
 
