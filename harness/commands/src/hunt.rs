@@ -12,6 +12,7 @@ mod coverage;
 mod explain;
 mod failovers;
 mod progress;
+mod restarts;
 mod runner;
 mod search;
 mod shrink;

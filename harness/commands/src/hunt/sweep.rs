@@ -16,6 +16,7 @@ use super::aim::{Aim, Block, TimeAllowance};
 use super::allowed::{Allowed, DISK_FAIL, DISK_FULL, KILL, STOP};
 use super::case::Case;
 use super::progress::{Rank, SiteProgress};
+use super::restarts::restart_times;
 use super::runner::Run;
 use super::sites::SiteCoverage;
 use super::strikes;
@@ -357,25 +358,8 @@ impl Program {
     }
 
     fn add_restarts(&mut self, faults: &[FaultRecord]) {
-        for fault in faults {
-            if let (Some(effective), Some(healed)) = (&fault.effective, &fault.healed)
-                && fault
-                    .aftermath
-                    .restarted
-                    .iter()
-                    .any(|node| self.allowed.nodes.contains(node))
-            {
-                // Outages that follow closely merge into one, which ends only after the last of them. So the start of
-                // the next fault also counts as the end of this restart.
-                let fault_starts = faults.iter().filter_map(|other| other.requested);
-                let recovered = fault.recovered.as_ref().map_or(0, |recovered| recovered.at);
-                let serving_again_at = fault_starts
-                    .filter(|at| *at > healed.at)
-                    .fold(recovered, u64::min)
-                    .max(healed.at);
-                self.restarts
-                    .push_front(serving_again_at.saturating_sub(effective.at + fault.duration) / 1_000_000);
-            }
+        for time in restart_times(faults, &self.allowed.nodes) {
+            self.restarts.push_front(time);
         }
         self.restarts.truncate(RESTART_SAMPLES);
     }
