@@ -11,9 +11,10 @@ use crate::simulation_error::SimulationError;
 pub use section::{EvaluationSection, OtherBaseline, Venue};
 use section::{PLUGINS, text_split_by_sentence};
 
-const INTRODUCTION: &str = "Tally's platform runs small tasks on workers that it scales and repairs itself. This report compares it \
-    with the same workers, under the same load, when Kubernetes does that instead. The p99 latency is the time within which 99 % \
-    of the requests were answered, and a pod-second is one worker running for one second.";
+/// A merged report keeps the opening of its latest part, so this has to hold for any choice of topics.
+const INTRODUCTION: &str = "Tally's platform runs small tasks on workers that it scales and repairs itself. Unless a result names \
+    another baseline, this report compares it with the same workers, under the same load, when Kubernetes does that instead. The \
+    p99 latency is the time within which 99 % of the requests were answered, and a pod-second is one worker running for one second.";
 
 /// Comparisons that ran on one target.
 #[derive(Debug)]
@@ -82,7 +83,7 @@ impl Evaluation {
                  machine, and every baseline is a model too: no Kubernetes took part."
             }
             Venue::Processes => "These figures were measured on local processes. Every baseline is a model: no Kubernetes took part.",
-            Venue::Cluster => "These figures were measured on a Kubernetes cluster, against its own autoscaler and kubelet.",
+            Venue::Cluster => "These figures were measured on a Kubernetes cluster.",
         }));
         doc.paragraph(text_split_by_sentence(INTRODUCTION));
         for section in self
