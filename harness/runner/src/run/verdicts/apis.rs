@@ -39,7 +39,7 @@ fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Record
         if ordinal == case.crash.0 {
             shop.crash_after(case.crash.1);
         }
-        for load in 0..=u16::from(case.has_search_load || case.rival.is_some()) {
+        for load in 0..=u16::from(case.has_search_load || case.has_rival_load()) {
             let position = RequestPosition { load, ordinal, n };
             if case.has_steps() {
                 n = iterate(loads, position, recorder, &mut |n, bytes| {

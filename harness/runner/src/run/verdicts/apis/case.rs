@@ -114,12 +114,15 @@ pub(super) enum Victim {
     Applied,
 }
 
-/// A second load that creates items at the same endpoint. They get the ids of deleted and lost ones.
+/// What else creates items at the same endpoint. They get the ids of deleted and lost ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rival {
+    /// A second load.
     Unchecked,
-    /// It captures its ids, and has the same check.
+    /// A second load that captures its ids, and has the same check.
     Checked,
+    /// The next step of the same load, which captures nothing.
+    Step,
 }
 
 #[derive(Clone, Debug)]
@@ -289,8 +292,13 @@ impl Case {
         is_polled
             || self.prefers_steps
             || self.searches
+            || self.rival == Some(Rival::Step)
             || self.login.is_some()
             || self.price.or(self.pay).or(self.delete).or(self.rename).is_some()
+    }
+
+    pub(super) fn has_rival_load(&self) -> bool {
+        self.rival.is_some_and(|rival| rival != Rival::Step)
     }
 
     pub(super) fn text(&self) -> String {
@@ -325,7 +333,7 @@ impl Case {
                 "[[load]]\nname = 'search'\nrate = '10/s'\nrequest = 'POST /search/{{{{ id }}}}'\n{capture}"
             );
         }
-        if let Some(rival) = self.rival {
+        if let Some(rival) = self.rival.filter(|_| self.has_rival_load()) {
             text += &self.rival_load(rival, create);
         }
         text += &self.check(if self.rename.is_some() { "{{ name }}" } else { key });
@@ -347,9 +355,10 @@ impl Case {
 
     fn rival_load(&self, rival: Rival, create: &str) -> String {
         let mut text = format!("[[load]]\nname = 'rival'\nrate = '10/s'\nheaders.{RIVAL_HEADER} = 'yes'\n");
-        let mut request = match rival {
-            Rival::Checked => create.to_owned(),
-            Rival::Unchecked => create.lines().next().unwrap().to_owned(),
+        let mut request = if rival == Rival::Checked {
+            create.to_owned()
+        } else {
+            without_capture(create).to_owned()
         };
         if self.has_steps() {
             text += "set.price = 1\n[[load.steps]]\nname = 'create'\n";
@@ -370,6 +379,10 @@ impl Case {
             text += "headers.token = '{{ token }}'\n[load.login]\nrequest = 'POST /login'\ncapture.token = \"json('$.token')\"\n";
         }
         text += &format!("[[load.steps]]\nname = 'create'\neffect = 'write'\n{create}\n");
+        if self.rival == Some(Rival::Step) {
+            let request = without_capture(create);
+            text += &format!("[[load.steps]]\nname = 'rival'\nheaders.{RIVAL_HEADER} = 'yes'\n{request}\n");
+        }
         if self.delay == (Delay::Accepted { is_polled: true }) {
             text += &format!(
                 "[[load.steps]]\nname = 'poll'\nrequest = 'GET /job/{key}'\nuntil = 'status == 200'\nrepeat = 50\n"
@@ -480,4 +493,9 @@ impl Case {
         let is_intermittent = self.defect == Some(Defect::FailsSomeReads);
         sees_updates && is_whole && !never_works && !is_intermittent && !self.has_search_load
     }
+}
+
+/// The line of a creation that holds its request.
+fn without_capture(create: &str) -> &str {
+    create.lines().next().unwrap()
 }

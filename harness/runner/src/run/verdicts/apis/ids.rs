@@ -105,10 +105,10 @@ fn draw_with_rival(seed: u64, read: Read, rival: Rival) -> Case {
 }
 
 #[test]
-fn generated_apis_are_not_accused_for_giving_a_freed_id_to_another_load() {
+fn generated_apis_are_not_accused_for_giving_a_freed_id_to_a_rival() {
     let mut undecided = 0;
     for seed in seeds(0..10) {
-        for rival in [Rival::Unchecked, Rival::Checked] {
+        for rival in [Rival::Unchecked, Rival::Checked, Rival::Step] {
             let judge = |read| {
                 let case = Case {
                     pay: None,
@@ -129,9 +129,9 @@ fn generated_apis_are_not_accused_for_giving_a_freed_id_to_another_load() {
 }
 
 #[test]
-fn generated_apis_never_pass_by_giving_a_lost_id_to_another_load() {
+fn generated_apis_never_pass_by_giving_a_lost_id_to_a_rival() {
     for seed in seeds(0..10) {
-        for rival in [Rival::Unchecked, Rival::Checked] {
+        for rival in [Rival::Unchecked, Rival::Checked, Rival::Step] {
             let judge = |read, defect| {
                 let case = Case {
                     price: None,
@@ -161,7 +161,7 @@ fn generated_apis_never_pass_by_giving_a_lost_id_to_another_load() {
             // Ids that are known not to repeat leave no doubt.
             let without_loss = match rival {
                 Rival::Checked => Exit::Pass,
-                Rival::Unchecked => Exit::Inconclusive,
+                Rival::Unchecked | Rival::Step => Exit::Inconclusive,
             };
             assert_eq!(
                 judge(Read::StatusOnly, None).0,

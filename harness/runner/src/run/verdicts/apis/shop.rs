@@ -312,7 +312,7 @@ impl<'a> Shop<'a> {
             state.items.push(Item {
                 key: if case.has_server_ids { id } else { key.to_owned() },
                 name: key.to_owned(),
-                is_of_load: state.is_under_load && !(is_rival && case.rival == Some(Rival::Unchecked)),
+                is_of_load: state.is_under_load && (!is_rival || case.rival == Some(Rival::Checked)),
                 promises: Vec::new(),
                 possible: None,
                 stored: Vec::new(),
