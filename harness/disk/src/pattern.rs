@@ -36,7 +36,8 @@ pub(crate) fn anchored(path: &str) -> String {
 /// print.
 pub(crate) fn generalize(path: &str) -> String {
     let path = tally_secrets::mask(path);
-    let names: Vec<String> = path.split('/').map(mask_random_suffix).collect();
+    let names = path.split('/').map(|name| mask_random_suffix(&mask_uuid(name)));
+    let names: Vec<String> = names.collect();
     mask_numbers(&names.join("/"))
 }
 
@@ -64,6 +65,22 @@ fn printable(c: char) -> char {
     } else {
         '?'
     }
+}
+
+/// Masks the three short groups of a UUID. One without a digit, such as `face`, would otherwise be kept as a word.
+fn mask_uuid(name: &str) -> String {
+    let is_short_group = |group: &&str| group.len() == 4 && group.bytes().all(|c| c.is_ascii_hexdigit());
+    let mut groups: Vec<&str> = name.split('-').collect();
+    for start in 0..groups.len() {
+        if let Some([first, short @ .., last]) = groups.get_mut(start..start + 5)
+            && first.len() >= 8
+            && last.len() >= 12
+            && short.iter().all(is_short_group)
+        {
+            short.fill("#");
+        }
+    }
+    groups.join("-")
 }
 
 /// Masks what `mkstemp` appends to a name such as `upload-XXXXXX`, unless it is spelled like a word.
@@ -194,6 +211,12 @@ mod tests {
             ("7-CuSxuf", "./#-#", "8-uw3zbu", "8-backup"),
             ("db.aB3xyz/log", "./db.#/log", "db.QRStuv/log", "db.Backup/log"),
             ("db.LOCKED", "./db.LOCKED", "db.LOCKED", "db.LOCkED"),
+            (
+                "e494b56c-3a4e-4935-adcc-07c6f114b9d6/face-1",
+                "./#-#-#-#-#/face-#",
+                "0f1e2d3c-face-4a01-badf-00112233aabb/face-2",
+                "0f1e2d3c-face-4a01-badf-00112233aabb/feed-2",
+            ),
             ("seg12", "./seg#", "seg3", "seg"),
             ("{{\u{1b}*", "./????", "{{\u{1b}*", "name"),
         ] {
