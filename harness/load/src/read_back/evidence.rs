@@ -12,7 +12,7 @@ use super::control::demands_absence;
 use super::subject::{RelevantChange, Subject};
 use crate::empty_reply::Empty;
 use crate::outcome;
-use crate::requests::observations::{Mismatch, Observations};
+use crate::requests::observations::{Mismatch, Observations, Renaming};
 
 /// One reply, checked against every relevant version of its item.
 pub(super) struct Evidence<'a> {
@@ -78,6 +78,14 @@ impl<'a> Evidence<'a> {
     /// Adds what the reply shows about the check, for the flows that the rehearsal did not take.
     pub(super) fn learn(&self, has_content: bool) {
         let (subject, changes, check) = (self.subject, &self.changes, self.subject.check);
+        for step in subject.later_creations() {
+            check
+                .observed()
+                .renamings
+                .entry(step)
+                .or_insert(Renaming::SecondItem);
+        }
+
         let Some(last) = changes.iter().rposition(|change| change.is_certain) else {
             return;
         };

@@ -5,6 +5,7 @@
 //! have numbers, ids and data rows that the load does not use. A check *holds* when the reply passes it.
 
 mod item;
+mod other_items;
 mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};

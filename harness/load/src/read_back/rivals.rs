@@ -22,7 +22,7 @@ const SAFE_METHODS: [&str; 3] = ["GET ", "HEAD ", "OPTIONS "];
 const SAMPLED_ITEMS: usize = 64;
 
 const REMEDY: &str =
-    "compare the response with a value that only this write has, as in `json('$.title') == title`";
+    "compare the response with a value that no other request sends, as in `json('$.title') == title`";
 
 impl BoundLoad {
     /// The indices of the requests or steps that its iterations send.
@@ -34,12 +34,17 @@ impl BoundLoad {
     }
 
     /// Whether the request with this index captures the id by which a check reads its item back.
-    fn captures_id(&self, index: usize) -> bool {
+    pub(super) fn captures_id(&self, index: usize) -> bool {
         match &self.scenario {
             Some(scenario) => (scenario.steps[index].captures.iter())
                 .any(|(variable, _)| scenario.key_variables.contains(variable)),
             None => (self.read_backs.iter()).any(|check| check.item_placeholders.contains(&Name::Captured)),
         }
+    }
+
+    /// Whether `step` does not say which item it means, although the service names them. It may then create one.
+    pub(super) fn lacks_id(&self, step: usize) -> bool {
+        (self.scenario.as_ref()).is_some_and(|scenario| !scenario.steps[step].sends_key)
     }
 
     fn may_create(&self) -> bool {
@@ -66,14 +71,14 @@ impl Reader<'_> {
     pub(super) fn may_find_rival_item(&self, load: u16, check: &ReadBackCheck, writes: &Writes) -> bool {
         let mut loads = (0..).zip(&self.loads.loads);
         let has_rival = loads.any(|(index, other)| index != load && other.may_create())
-            || !self.requests_to_same_endpoint(load, check).is_empty();
+            || !self.rivals(load, check).is_empty();
         has_rival && self.confuses_items(load, check, writes)
     }
 
     /// Records a doubt if a rival may have taken the place of one of the `found` writes. Only those to the same endpoint
     /// count, because other kinds of item rightly have the same ids.
     pub(super) fn check_rivals(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
-        let rivals = self.requests_to_same_endpoint(pass.load, pass.check);
+        let rivals = self.rivals(pass.load, pass.check);
         let checks = &self.loads.load(pass.load).read_backs;
         let is_confused = |check| self.confuses_items(pass.load, check, found);
         if rivals.is_empty() || !checks.iter().all(is_confused) {
@@ -97,15 +102,21 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The other requests with the request line of one that creates the items of `load`, as indices of load and request.
-    /// A line that `check` has too, such as `POST /graphql`, does not say what is created.
-    fn requests_to_same_endpoint(&self, load: u16, check: &ReadBackCheck) -> Vec<(u16, usize)> {
+    /// The other requests with the request line of one that creates the items of `load`, and the steps that were seen to take a
+    /// freed id, as indices of load and request. A line that `check` has too, such as `POST /graphql`, does not say what is created.
+    fn rivals(&self, load: u16, check: &ReadBackCheck) -> Vec<(u16, usize)> {
         let own = self.loads.load(load);
         let creations = own.iteration_requests().filter(|index| own.captures_id(*index));
         let mut endpoints: BTreeSet<&str> = creations.map(|index| own.line(index)).collect();
         endpoints.remove(check.line.as_str());
 
-        let mut requests = Vec::new();
+        let mut requests = Vec::from_iter(
+            check
+                .observed()
+                .steps_taking_freed_id
+                .iter()
+                .map(|step| (load, *step)),
+        );
         for (other_index, other) in (0..).zip(&self.loads.loads) {
             for index in other.iteration_requests() {
                 let is_own_creation = other_index == load && own.captures_id(index);
@@ -117,9 +128,28 @@ impl Reader<'_> {
         requests
     }
 
-    /// Whether `check` reads items by assigned ids, and compares nothing else that differs for any two of `writes`.
+    /// Whether a step of `load` may create an item that passes `check` in place of the iteration's own. A value that is unique to
+    /// the iteration, such as `id`, does not tell these two apart.
+    fn has_look_alike_step(&self, load: u16, check: &ReadBackCheck) -> bool {
+        let Some(scenario) = &self.loads.load(load).scenario else {
+            return false;
+        };
+        let has_taken_id = !check.observed().steps_taking_freed_id.is_empty();
+        has_taken_id
+            || self.rivals(load, check).into_iter().any(|(rival, step)| {
+                rival == load && scenario.steps[step].sends_compared_value && !scenario.steps[step].sends_key
+            })
+    }
+
+    /// Whether `check` reads items by assigned ids, and compares nothing else that tells each of `writes` from all other items.
     fn confuses_items(&self, load: u16, check: &ReadBackCheck, writes: &Writes) -> bool {
-        if check.compares_id_or_number || !reads_assigned_id(self.loads, load, check) {
+        if !reads_assigned_id(self.loads, load, check) {
+            return false;
+        }
+        if self.has_look_alike_step(load, check) {
+            return true;
+        }
+        if check.compares_id_or_number {
             return false;
         }
         let subjects = writes.newest_first().map(|write| self.subject(check, write));

@@ -138,6 +138,24 @@ impl<'a> Subject<'a> {
         self.item.key.as_deref().filter(|_| is_kept)
     }
 
+    /// The steps after the first that got a new id from the service without sending the item's own.
+    pub(super) fn later_creations(&self) -> Vec<usize> {
+        let Some(scenario) = self.scenario.filter(|_| self.item.versions.len() > 1) else {
+            return Vec::new();
+        };
+        let mut keys = item_variables(self.loads, self.write.position.load, self.check);
+        keys.retain(|key| scenario.key_variables.contains(key));
+        let pairs = self.item.versions.windows(2).filter(|pair| {
+            let (before, after) = (&pair[0], &pair[1]);
+            let has_new_id = keys.iter().any(|key| {
+                let [old, new] = [before, after].map(|version| &version.session.variables[*key]);
+                old.kind() != CellType::Unset && old.text() != new.text()
+            });
+            has_new_id && after.is_acknowledged && after.effect.is_some() && self.load.lacks_id(after.step)
+        });
+        pairs.map(|pair| pair[1].step).collect()
+    }
+
     /// A request at which the iteration may have ended, and after which the result of the check has never been seen.
     pub(super) fn unseen_request(&self) -> Option<&'a str> {
         let (steps, versions, observed) = (self.steps(), &self.item.versions, self.check.observed());

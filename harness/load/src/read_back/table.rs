@@ -7,6 +7,7 @@ use tally_request::Values;
 
 use super::Reader;
 use super::control::demands_absence;
+use crate::requests::observations::Renaming;
 use crate::requests::{BoundLoad, ReadBackCheck};
 
 impl Reader<'_> {
@@ -22,6 +23,7 @@ impl Reader<'_> {
             if !load.read_backs.is_empty() {
                 has_read_backs = true;
                 add_changes(&mut table, load);
+                table.doubts.extend(second_item_doubt(load));
                 add_unseen_steps(&mut table, load_index, load);
                 table.doubts.extend(unread_content_doubt(load, self.faults));
             }
@@ -80,6 +82,23 @@ fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
             "make the check compare what that step changes, or remove its `effect`; if the check does, the service ignored the step",
         ));
     }
+}
+
+/// A doubt if an iteration has several items, of which a check reads only the last.
+fn second_item_doubt(load: &BoundLoad) -> Option<Doubt> {
+    load.read_backs.iter().find_map(|check| {
+        let observed = check.observed();
+        let (step, _) = (observed.renamings.iter()).find(|(_, renaming)| **renaming == Renaming::SecondItem)?;
+        Some(Doubt::new(
+            format!(
+                "the step `{}.{}` creates a second item, and the check `{}` reads only the last item of an iteration",
+                load.name,
+                load.step_name(*step),
+                check.name
+            ),
+            "create one item in each iteration, and give any other kind of item a load of its own",
+        ))
+    })
 }
 
 /// A doubt if the trial had a disk fault and no check compares content. Such a fault can leave an item empty or torn,

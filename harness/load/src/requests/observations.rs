@@ -67,6 +67,15 @@ impl Deletion {
     }
 }
 
+/// What a step did, if the check reads another name after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Renaming {
+    /// Nothing is left under the old name.
+    Moved,
+    /// It created a second item. The read-back reads only the last one, so it would miss the loss of the first.
+    SecondItem,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observations {
     /// What each step did in the rehearsal.
@@ -79,6 +88,10 @@ pub(crate) struct Observations {
     pub(crate) unfinished: Vec<Mismatch>,
     /// By step with an `effect`: whether that has ever made a difference to the check.
     visibility: BTreeMap<usize, bool>,
+    /// The steps that may have created another item with the id of the deleted one: the check held again after them.
+    pub(crate) steps_taking_freed_id: BTreeSet<usize>,
+    /// By step after which the check reads another name: what became of the item with the old one.
+    pub(crate) renamings: BTreeMap<usize, Renaming>,
     /// The check has passed for a reply that was not empty.
     pub(crate) has_seen_content: bool,
     /// In the rehearsal, it held for a reply that no redirect had led to.

@@ -19,7 +19,7 @@ use super::credentials::{SecretKeys, is_within};
 use super::items::{Item, Items, Session, Version};
 use super::origins;
 use super::program::Program;
-use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
+use super::variables::{Assignment, bind_assignments, variable_index, variable_indices, with_sources};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::access::Access;
 use crate::body_files::searchable;
@@ -46,6 +46,10 @@ pub(crate) struct BoundStep {
     pub(crate) needs_response: bool,
     /// It sets a variable that a read-back compares.
     pub(crate) sets_compared_variable: bool,
+    /// Its request has a key that the service assigned, so it addresses an item that exists.
+    pub(crate) sends_key: bool,
+    /// Its request has another value of the iteration that a read-back compares, or one from the same source.
+    pub(crate) sends_compared_value: bool,
 }
 
 impl BoundStep {
@@ -123,6 +127,8 @@ impl BoundStep {
             metrics: metrics.collect::<Result<_, ParseError>>()?,
             needs_response: false,
             sets_compared_variable: false,
+            sends_key: false,
+            sends_compared_value: false,
         })
     }
 
@@ -243,7 +249,8 @@ pub(super) fn bind(
         has_cookies: true,
         ..scope
     };
-    let scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
+    let mut scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
+    scenario.note_what_steps_send(&input.requests, service, &scope);
 
     for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
         let request = &bound.request().bound;
@@ -392,6 +399,23 @@ impl BoundScenario {
                         || [iteration, user_iteration].contains(&Some(index))
                 })
             }
+        }
+    }
+
+    /// Notes for each step which of the values that the read-backs use are in its request.
+    fn note_what_steps_send(&mut self, requests: &[Request], service: &Service, scope: &Scope) {
+        let keys: Vec<Name> = (self.key_variables.iter())
+            .map(|index| Name::Variable(self.names[*index].clone()))
+            .collect();
+        let checks = service.checks_of(&self.name, true);
+        let compared: Vec<Name> = checks.flat_map(|check| check.that.names()).collect();
+        let mut compared = with_sources(compared.iter(), &self.spec, scope);
+        compared.retain(|name| self.is_per_iteration(name) && !keys.contains(name));
+
+        for (step, request) in self.steps.iter_mut().zip(requests) {
+            let sent = with_sources(request.templates().flat_map(Template::names), &self.spec, scope);
+            step.sends_key = sent.iter().any(|name| keys.contains(name));
+            step.sends_compared_value = sent.iter().any(|name| compared.contains(name));
         }
     }
 

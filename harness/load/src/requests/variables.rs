@@ -1,5 +1,6 @@
 //! The variables of a scenario, by their indices.
 
+use tally_config::Scenario;
 use tally_request::{BoundTemplate, Cell, CellType, Name, ParseError, Scope, Template, Values, Within};
 
 /// A variable, and how its value is made.
@@ -36,6 +37,32 @@ pub(super) fn bind_assignments(
         })
     };
     set.iter().map(bind).collect()
+}
+
+/// `names`, and all that the scenario sets their values from: `id` for a `title` that is set to `note {{ id }}`.
+pub(super) fn with_sources<'a>(
+    names: impl Iterator<Item = &'a Name>,
+    spec: &Scenario,
+    scope: &Scope,
+) -> Vec<Name> {
+    let resolve = |name: &Name| name.shadowed_by(&scope.variables);
+    let mut pending: Vec<Name> = names.map(resolve).collect();
+    let mut found = Vec::new();
+    while let Some(name) = pending.pop() {
+        if found.contains(&name) {
+            continue;
+        }
+        if let Name::Variable(variable) = &name {
+            let assignments = spec
+                .set
+                .iter()
+                .chain(spec.steps.iter().flat_map(|step| &step.set));
+            let own = assignments.filter(|(assigned, _)| assigned == variable);
+            pending.extend(own.flat_map(|(_, value)| value.names()).map(resolve));
+        }
+        found.push(name);
+    }
+    found
 }
 
 /// The index of the variable `name` in the sorted list of `scope`.

@@ -121,6 +121,14 @@ impl<'a> Item<'a> {
         values
     }
 
+    /// Runs `read` on the item under the name that it had before the latest request.
+    pub(super) fn with_previous_name<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
+        let latest = self.actions.pop();
+        let result = read(self);
+        self.actions.extend(latest);
+        result
+    }
+
     /// Polls the item until the result of `judge` satisfies `is_wanted`, or `max_wait` has passed. Inconclusive
     /// replies are retried for `self.timeout`, if that is longer.
     ///

@@ -19,6 +19,7 @@ use tally_request::CellType;
 use tally_trial::TrialError;
 
 use super::item::{Action, Item};
+use super::other_items::{self, has_other_name};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, describe, operands};
 use crate::read_back::control::UNWRITTEN_NUMBER;
@@ -292,6 +293,28 @@ impl<'a> Witness<'a> {
         // One reply is judged twice: with the values from before the request, and with those after it.
         let found_with_old = self.judge(item, &reply, &old_values);
         let found_with_new = self.judge(item, &reply, &action.values);
+        let holds = [found_with_old, found_with_new].contains(&Found::Kept);
+        if self.item_view.is_deleted {
+            if holds && other_items::may_take_freed_id(self.check, item, &action) {
+                self.observed.steps_taking_freed_id.insert(action.step);
+                // Under load, that id goes to other iterations too, so the step promises nothing that it does not declare.
+                if action.declared_effect.is_none() {
+                    self.item_view.is_state_unknown = true;
+                    return Ok(());
+                }
+            }
+        } else if !self.observed.renamings.contains_key(&action.step)
+            && let Some(renaming) = other_items::observe_renaming(
+                self.check,
+                item,
+                &action,
+                &old_values,
+                self.observed.holds_without_redirect,
+            )?
+        {
+            self.observed.renamings.insert(action.step, renaming);
+        }
+
         if is_absent(found_with_new) && self.writes_number(item, &action) {
             self.missed_with_number.insert(action.step);
         }
@@ -441,13 +464,8 @@ impl<'a> Witness<'a> {
 
     /// The check holds with the values of `action`.
     fn note_written(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange) {
-        let key_variables = item_variables(item.reader.loads, item.position.load, self.check);
-        let is_renamed = self.item_view.values.as_ref().is_some_and(|old_values| {
-            let [old, new] = [old_values, &action.values].map(|values| &values.variables);
-            key_variables
-                .iter()
-                .any(|key| old[*key].text() != new[*key].text())
-        });
+        let is_renamed = (self.item_view.values.as_ref())
+            .is_some_and(|old_values| has_other_name(self.check, item, old_values, &action.values));
         let held_before = (self.item_view.reply.as_ref())
             .is_some_and(|before| !is_renamed && self.judge(item, before, &action.values) == Found::Kept);
 

@@ -8,6 +8,8 @@ pub(super) const RENAMED: &str = "-renamed";
 
 /// The header by which the API knows the requests of a [`Rival`].
 pub(super) const RIVAL_HEADER: &str = "x-rival";
+/// A header that names a new item, in place of the path.
+pub(super) const NAME_HEADER: &str = "x-name";
 
 /// Other names for the API's paths and fields, which suggest something else than they are.
 pub(super) const OTHER_PATHS: [(&str, &str); 6] = [
@@ -114,15 +116,21 @@ pub(super) enum Victim {
     Applied,
 }
 
-/// What else creates items at the same endpoint. They get the ids of deleted and lost ones.
+/// What else creates items in the same collection. They get the ids of deleted and lost ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rival {
     /// A second load.
     Unchecked,
     /// A second load that captures its ids, and has the same check.
     Checked,
-    /// The next step of the same load, which captures nothing.
+    /// The next step of the same load, which captures nothing. Its item has a name of its own.
     Step,
+    /// The same, but with the name of the iteration's item.
+    LookAlikeStep,
+    /// Such a step after the delete.
+    LastStep { has_same_line: bool },
+    /// The next step, which declares a write. The check then reads its item in place of the first.
+    SecondWrite,
 }
 
 #[derive(Clone, Debug)]
@@ -292,13 +300,18 @@ impl Case {
         is_polled
             || self.prefers_steps
             || self.searches
-            || self.rival == Some(Rival::Step)
+            || (self.rival.is_some() && !self.has_rival_load())
             || self.login.is_some()
             || self.price.or(self.pay).or(self.delete).or(self.rename).is_some()
     }
 
     pub(super) fn has_rival_load(&self) -> bool {
-        self.rival.is_some_and(|rival| rival != Rival::Step)
+        matches!(self.rival, Some(Rival::Unchecked | Rival::Checked))
+    }
+
+    /// Whether a step changes the name by which Tally has created the item.
+    fn has_name_variable(&self) -> bool {
+        self.rename.is_some() || (self.rival == Some(Rival::SecondWrite) && !self.has_server_ids)
     }
 
     pub(super) fn text(&self) -> String {
@@ -336,7 +349,11 @@ impl Case {
         if let Some(rival) = self.rival.filter(|_| self.has_rival_load()) {
             text += &self.rival_load(rival, create);
         }
-        text += &self.check(if self.rename.is_some() { "{{ name }}" } else { key });
+        text += &self.check(if self.has_name_variable() {
+            "{{ name }}"
+        } else {
+            key
+        });
         if self.rival == Some(Rival::Unchecked) {
             text += "load = 'shop'\n";
         }
@@ -372,17 +389,29 @@ impl Case {
 
     fn steps(&self, create: &str, key: &str) -> String {
         let mut text = "set.price = 1\n".to_owned();
-        if self.rename.is_some() {
+        if self.has_name_variable() {
             text += "set.name = '{{ id }}'\n";
         }
         if self.login.is_some() {
             text += "headers.token = '{{ token }}'\n[load.login]\nrequest = 'POST /login'\ncapture.token = \"json('$.token')\"\n";
         }
         text += &format!("[[load.steps]]\nname = 'create'\neffect = 'write'\n{create}\n");
-        if self.rival == Some(Rival::Step) {
-            let request = without_capture(create);
-            text += &format!("[[load.steps]]\nname = 'rival'\nheaders.{RIVAL_HEADER} = 'yes'\n{request}\n");
-        }
+        let rival_step = format!("[[load.steps]]\nname = 'rival'\nheaders.{RIVAL_HEADER} = 'yes'\n");
+        let uncaptured = without_capture(create);
+        text += &match self.rival {
+            Some(Rival::Step) => {
+                format!("headers.{NAME_HEADER} = '{{{{ id }}}}'\n{rival_step}{uncaptured}\n")
+            }
+            Some(Rival::LookAlikeStep) => format!("{rival_step}{uncaptured}\n"),
+            Some(Rival::SecondWrite) if self.has_server_ids => {
+                format!("{rival_step}effect = 'write'\n{create}\n")
+            }
+            Some(Rival::SecondWrite) => {
+                rival_step.clone()
+                    + "effect = 'write'\nset.name = '{{ id }}-second'\nrequest = 'PUT /create/{{ name }}/1'\n"
+            }
+            _ => String::new(),
+        };
         if self.delay == (Delay::Accepted { is_polled: true }) {
             text += &format!(
                 "[[load.steps]]\nname = 'poll'\nrequest = 'GET /job/{key}'\nuntil = 'status == 200'\nrepeat = 50\n"
@@ -424,7 +453,16 @@ impl Case {
                 };
             }
         }
-        text.replace("/{{ id }}/1'", "/{{ id }}/{{ price }}'")
+        if let Some(Rival::LastStep { has_same_line }) = self.rival {
+            let method = if has_same_line { "POST" } else { "PUT" };
+            text += &format!("{rival_step}{}\n", uncaptured.replace("POST", method));
+        }
+
+        let name_and_price = match self.rival {
+            Some(Rival::Step) => "/unnamed/1'",
+            _ => "/{{ id }}/{{ price }}'",
+        };
+        text.replace("/{{ id }}/1'", name_and_price)
     }
 
     fn check(&self, key: &str) -> String {

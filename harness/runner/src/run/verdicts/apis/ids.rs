@@ -161,13 +161,83 @@ fn generated_apis_never_pass_by_giving_a_lost_id_to_a_rival() {
             // Ids that are known not to repeat leave no doubt.
             let without_loss = match rival {
                 Rival::Checked => Exit::Pass,
-                Rival::Unchecked | Rival::Step => Exit::Inconclusive,
+                _ => Exit::Inconclusive,
             };
             assert_eq!(
                 judge(Read::StatusOnly, None).0,
                 without_loss,
                 "seed {seed}, {rival:?}"
             );
+        }
+    }
+}
+
+const LOOK_ALIKE_STEPS: [Rival; 3] = [
+    Rival::LookAlikeStep,
+    Rival::LastStep { has_same_line: true },
+    Rival::LastStep { has_same_line: false },
+];
+
+#[test]
+fn generated_apis_are_not_accused_for_giving_a_freed_id_to_a_step_that_sends_the_same_name() {
+    for seed in seeds(0..10) {
+        for rival in LOOK_ALIKE_STEPS {
+            let case = Case {
+                pay: None,
+                is_rehearsed: true,
+                reuses_ids: seed % 2 == 0,
+                ..draw_with_rival(seed, Read::ById, rival)
+            };
+            let exit = verdict(&run(&case).0);
+            assert!([Exit::Pass, Exit::Inconclusive].contains(&exit), "{case:?}");
+        }
+    }
+}
+
+#[test]
+fn generated_apis_never_pass_by_hiding_a_loss_behind_a_step_that_sends_the_same_name() {
+    let mut losses = 0;
+    for seed in seeds(0..10) {
+        for rival in LOOK_ALIKE_STEPS {
+            let case = Case {
+                pay: None,
+                is_rehearsed: true,
+                defect: Some(Defect::Resurrects),
+                ..draw_with_rival(seed, Read::ById, rival)
+            };
+            let (report, truth) = run(&case);
+            losses += usize::from(truth.exit == Exit::Unsafe);
+            assert!(
+                truth.exit == Exit::Pass || verdict(&report) != Exit::Pass,
+                "{case:?}"
+            );
+        }
+    }
+    assert!(losses > 0, "no deletion was undone");
+}
+
+#[test]
+fn an_iteration_that_creates_two_items_never_passes_on_the_last_alone() {
+    for (has_server_ids, is_rehearsed) in [(true, true), (true, false), (false, true)] {
+        for (defect, exit) in [(None, Exit::Inconclusive), (Some(Defect::LosesAll), Exit::Unsafe)] {
+            let case = Case {
+                has_server_ids,
+                is_rehearsed,
+                read: if has_server_ids {
+                    Read::ById
+                } else {
+                    Read::StatusOnly
+                },
+                rival: Some(Rival::SecondWrite),
+                defect,
+                ..plain()
+            };
+            let (report, _) = run(&case);
+            assert_eq!(verdict(&report), exit, "{case:?}");
+            let names_step = report
+                .doubts()
+                .any(|doubt| doubt.cause.contains("`shop.rival` creates a second item"));
+            assert!(names_step || defect.is_some(), "{case:?}");
         }
     }
 }

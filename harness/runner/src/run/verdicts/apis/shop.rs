@@ -9,8 +9,8 @@ use tally_load::{Pace, Transport, WriteRequest};
 use tally_trial::TrialError;
 
 use super::case::{
-    Case, Defect, Delay, Login, Marks, OTHER_FIELDS, OTHER_PATHS, RENAMED, RIVAL_HEADER, Read, Rival, Step,
-    Victim,
+    Case, Defect, Delay, Login, Marks, NAME_HEADER, OTHER_FIELDS, OTHER_PATHS, RENAMED, RIVAL_HEADER, Read,
+    Rival, Step, Victim,
 };
 
 const MILLISECOND: u64 = 1_000_000;
@@ -309,9 +309,11 @@ impl<'a> Shop<'a> {
         if route == "create" {
             let is_rival = request.contains(RIVAL_HEADER);
             let id = self.assign_id(state, is_rival);
+            let mut headers = request.lines().filter_map(|line| line.split_once(": "));
+            let name = headers.find(|(header, _)| *header == NAME_HEADER);
             state.items.push(Item {
                 key: if case.has_server_ids { id } else { key.to_owned() },
-                name: key.to_owned(),
+                name: name.map_or(key, |(_, name)| name).to_owned(),
                 is_of_load: state.is_under_load && (!is_rival || case.rival == Some(Rival::Checked)),
                 promises: Vec::new(),
                 possible: None,
@@ -345,8 +347,14 @@ impl<'a> Shop<'a> {
             let holder = state.items.iter().rfind(|item| item.key == key);
             holder.is_some_and(|item| item.real().is_deleted || (is_rival && !item.real().exists))
         };
+        // Under load, the next iteration comes before a rival if both can get a freed id.
+        let gets_freed_id = if is_rival {
+            !(self.case.reuses_ids && state.is_under_load)
+        } else {
+            self.case.reuses_ids
+        };
         let mut keys = state.items.iter().map(|item| &item.key);
-        let freed = keys.find(|key| (self.case.reuses_ids || is_rival) && is_free(key));
+        let freed = keys.find(|key| gets_freed_id && is_free(key));
         freed.cloned().unwrap_or_else(|| number.to_string())
     }
 
