@@ -110,13 +110,8 @@ impl Reader<'_> {
         let mut endpoints: BTreeSet<&str> = creations.map(|index| own.line(index)).collect();
         endpoints.remove(check.line.as_str());
 
-        let mut requests = Vec::from_iter(
-            check
-                .observed()
-                .steps_taking_freed_id
-                .iter()
-                .map(|step| (load, *step)),
-        );
+        let observed_steps = check.observed().steps_taking_freed_id.clone();
+        let mut requests: Vec<_> = observed_steps.into_iter().map(|step| (load, step)).collect();
         for (other_index, other) in (0..).zip(&self.loads.loads) {
             for index in other.iteration_requests() {
                 let is_own_creation = other_index == load && own.captures_id(index);
