@@ -96,6 +96,17 @@ fn each_mistake_is_reported_once_at_its_place() {
 }
 
 #[test]
+fn a_read_back_of_a_second_item_is_told_what_it_can_use() {
+    let text = file(
+        "users = 1\nsteps = [{ request = '/', effect = 'write', capture.a = 'body' }, \
+         { request = '/', effect = 'write', capture.b = 'body' }]\nAFTER request = '/{{ b }}'",
+    );
+    let errors = parse(&text, &Format::default()).unwrap_err();
+    let help = errors[0].help.as_deref().unwrap();
+    assert!(help.contains("the first step with an `effect`"), "{help}");
+}
+
+#[test]
 fn a_variable_that_every_branch_sets_can_be_used() {
     let text = file(
         "users = 1\nsteps = [{ one_of = [{ request = '/', set.a = '1' }, { request = '/', capture.a = 'body' }] }, { request = '/{{ a }}' }]",
