@@ -10,7 +10,7 @@ use tally_config::Effect;
 use tally_history::{Doubt, Found};
 use tally_request::{CellType, Name};
 
-use super::{Pass, Reader, Subject, Writes};
+use super::{Pass, Reader, Subject, Writes, rivals};
 use crate::outcome::decoded;
 use crate::requests::{ReadBackCheck, Session};
 use crate::scenario::read_back::reads_assigned_key;
@@ -117,6 +117,6 @@ pub(super) fn doubt(check: &ReadBackCheck) -> Doubt {
             "a deleted item seems to be back, but the service may have given its id to a request that got no response, and the check `{}` cannot tell them apart",
             check.name
         ),
-        "compare the response with what was written, as in `json('$.title') == title`",
+        rivals::REMEDY,
     )
 }

@@ -21,7 +21,7 @@ const SAFE_METHODS: [&str; 3] = ["GET ", "HEAD ", "OPTIONS "];
 /// How many items are compared to see whether a check tells them apart.
 const SAMPLED_ITEMS: usize = 64;
 
-const REMEDY: &str =
+pub(super) const REMEDY: &str =
     "compare the response with a value that no other request sends, as in `json('$.title') == title`";
 
 impl BoundLoad {
@@ -132,7 +132,9 @@ impl Reader<'_> {
         let has_taken_id = !check.observed().steps_taking_freed_id.is_empty();
         has_taken_id
             || self.rivals(load, check).into_iter().any(|(rival, step)| {
-                rival == load && scenario.steps[step].sends_compared_value && !scenario.steps[step].sends_key
+                rival == load
+                    && !scenario.steps[step].compared_in_request.is_empty()
+                    && !scenario.steps[step].sends_key
             })
     }
 

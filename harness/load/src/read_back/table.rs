@@ -79,7 +79,7 @@ fn add_unseen_steps(table: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
                 "no check sees the effect of the step `{}.{}`: `{}` gave the same result before and after it",
                 load.name, spec.name, load.read_backs[0].name
             ),
-            "make the check compare what that step changes, or remove its `effect`; if the check does, the service ignored the step",
+            "check what that step changes, or remove its `effect`; if a check compares that already, the service ignored the step",
         ));
     }
 }
@@ -96,7 +96,7 @@ fn second_item_doubt(load: &BoundLoad) -> Option<Doubt> {
                 load.step_name(*step),
                 check.name
             ),
-            "create one item in each iteration, and give any other kind of item a load of its own",
+            "give each item a name and a check of its own; if the service assigns the ids, a load of its own",
         ))
     })
 }

@@ -48,8 +48,10 @@ pub(crate) struct BoundStep {
     pub(crate) sets_compared_variable: bool,
     /// Its request has a key that the service assigned, so it addresses an item that exists.
     pub(crate) sends_key: bool,
-    /// Its request has another value of the iteration that a read-back compares, or one from the same source.
-    pub(crate) sends_compared_value: bool,
+    /// The other values of the iteration that a read-back compares, and their sources, as far as they are in its request.
+    pub(crate) compared_in_request: Vec<Name>,
+    /// Those of them that are in its body.
+    pub(crate) compared_in_body: Vec<Name>,
 }
 
 impl BoundStep {
@@ -128,7 +130,8 @@ impl BoundStep {
             needs_response: false,
             sets_compared_variable: false,
             sends_key: false,
-            sends_compared_value: false,
+            compared_in_request: Vec::new(),
+            compared_in_body: Vec::new(),
         })
     }
 
@@ -415,7 +418,10 @@ impl BoundScenario {
         for (step, request) in self.steps.iter_mut().zip(requests) {
             let sent = with_sources(request.templates().flat_map(Template::names), &self.spec, scope);
             step.sends_key = sent.iter().any(|name| keys.contains(name));
-            step.sends_compared_value = sent.iter().any(|name| compared.contains(name));
+            let body = (request.body.iter()).chain(request.parts.iter().flat_map(|part| &part.value));
+            let in_body = with_sources(body.flat_map(Template::names), &self.spec, scope);
+            [step.compared_in_request, step.compared_in_body] = [sent, in_body]
+                .map(|names| names.into_iter().filter(|name| compared.contains(name)).collect());
         }
     }
 

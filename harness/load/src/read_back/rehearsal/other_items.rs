@@ -4,8 +4,9 @@
 //! restored one if it gets the id of the deleted order.
 
 use tally_clients::Exchange;
+use tally_config::Effect;
 use tally_history::Found;
-use tally_request::CellType;
+use tally_request::{CellType, Name};
 use tally_trial::TrialError;
 
 use super::item::{Action, Item};
@@ -13,7 +14,7 @@ use crate::outcome;
 use crate::read_back::control::serial_number;
 use crate::read_back::reuse::reads_assigned_id;
 use crate::requests::observations::Renaming;
-use crate::requests::{ReadBackCheck, Session};
+use crate::requests::{BoundStep, ReadBackCheck, Session};
 use crate::scenario::read_back::item_variables;
 
 /// Whether `check` selects another item with the `new` values than with the `old`.
@@ -30,6 +31,25 @@ pub(super) fn may_take_freed_id(check: &ReadBackCheck, item: &Item<'_>, action: 
         && load.lacks_id(action.step)
         && !load.captures_id(action.step)
         && (keys.iter()).any(|key| serial_number(action.values.variables[*key].text()).is_some())
+}
+
+/// The check found nothing after the item's first write, and holds now. Returns whether that shows the first write too.
+///
+/// It does for a draft that was published, or a temporary file that was moved, if the check compares a value that only the first
+/// write sent. Otherwise that write may have made an item of its own, which nothing reads.
+pub(super) fn shows_first_write(item: &Item<'_>) -> bool {
+    let (Some(scenario), [first, later @ ..]) = (&item.load().scenario, &item.actions[..]) else {
+        return true;
+    };
+    let is_only_source = |values_of: fn(&BoundStep) -> &[Name]| {
+        let is_sent_again =
+            |name| (later.iter()).any(|action| values_of(&scenario.steps[action.step]).contains(name));
+        !values_of(&scenario.steps[first.step]).iter().all(is_sent_again)
+    };
+    later.iter().all(|action| action.declared_effect != Some(Effect::Write))
+        || is_only_source(|step| &step.compared_in_request)
+        // A later step may have the value in its path only to say which item it means.
+        || is_only_source(|step| &step.compared_in_body)
 }
 
 /// If `action` has changed the name that `check` reads, reads the old one. Returns `None` if the name is the same, or the reply

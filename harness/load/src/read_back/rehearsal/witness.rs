@@ -25,7 +25,7 @@ use crate::outcome::{self, describe, operands};
 use crate::read_back::control::UNWRITTEN_NUMBER;
 use crate::read_back::listing;
 use crate::read_back::unproven::{NEVER_HELD_REMEDY, missing_field_hint};
-use crate::requests::observations::{Deletion, Mismatch, Observations, Path};
+use crate::requests::observations::{Deletion, Mismatch, Observations, Path, Renaming};
 use crate::requests::sample_replies::holds_only_if_absent;
 use crate::requests::{ReadBackCheck, Session};
 use crate::scenario::read_back::item_variables;
@@ -295,6 +295,12 @@ impl<'a> Witness<'a> {
         let found_with_new = self.judge(item, &reply, &action.values);
         let holds = [found_with_old, found_with_new].contains(&Found::Kept);
         if self.item_view.is_deleted {
+            // The deletion was under the old name, which the read-back does not ask for.
+            if action.declared_effect == Some(Effect::Write)
+                && has_other_name(self.check, item, &old_values, &action.values)
+            {
+                self.observed.renamings.insert(action.step, Renaming::SecondItem);
+            }
             if holds && other_items::may_take_freed_id(self.check, item, &action) {
                 self.observed.steps_taking_freed_id.insert(action.step);
                 // Under load, that id goes to other iterations too, so the step promises nothing that it does not declare.
@@ -539,6 +545,10 @@ impl<'a> Witness<'a> {
         self.observed.holds_without_redirect |= reply.response.iter().all(|reply| reply.trail().is_empty());
         self.confirmed_steps.extend(item.steps());
         for miss in std::mem::take(&mut self.item_view.misses) {
+            if let ([first], Found::Gone, None) = (&miss.steps[..], miss.state, miss.before) {
+                self.observed
+                    .note_visibility(*first, other_items::shows_first_write(item));
+            }
             self.observed.note_state(&miss.steps, miss.state);
         }
         // The check detects a step if the reply passes with the values after that step, but not with those before it.

@@ -7,6 +7,7 @@
 mod case;
 mod equivalence;
 mod ids;
+mod second_items;
 mod shop;
 
 use std::ops::Range;
@@ -293,6 +294,7 @@ fn plain() -> Case {
         has_server_ids: false,
         reuses_ids: false,
         rival: None,
+        reads_last_name: false,
         read: Read::ById,
         delay: Delay::None,
         login: None,

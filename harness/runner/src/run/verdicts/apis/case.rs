@@ -10,6 +10,8 @@ pub(super) const RENAMED: &str = "-renamed";
 pub(super) const RIVAL_HEADER: &str = "x-rival";
 /// A header that names a new item, in place of the path.
 pub(super) const NAME_HEADER: &str = "x-name";
+const SECOND_NAMED_WRITE: &str =
+    "effect = 'write'\nset.name = '{{ id }}-second'\nrequest = 'PUT /create/{{ name }}/1'\n";
 
 /// Other names for the API's paths and fields, which suggest something else than they are.
 pub(super) const OTHER_PATHS: [(&str, &str); 6] = [
@@ -129,7 +131,7 @@ pub(super) enum Rival {
     LookAlikeStep,
     /// Such a step after the delete.
     LastStep { has_same_line: bool },
-    /// The next step, which declares a write. The check then reads its item in place of the first.
+    /// The next step, or that after the delete, which declares a write. The check then reads its item in place of the first.
     SecondWrite,
 }
 
@@ -141,6 +143,8 @@ pub(super) struct Case {
     /// A new item gets the id of a deleted one, if there is one.
     pub(super) reuses_ids: bool,
     pub(super) rival: Option<Rival>,
+    /// The check always asks for the name that the last step gives, and so finds nothing before that step.
+    pub(super) reads_last_name: bool,
     pub(super) read: Read,
     pub(super) delay: Delay,
     pub(super) login: Option<Login>,
@@ -271,6 +275,7 @@ impl Case {
             checks_total: random.random_bool(0.3),
             reuses_ids: false,
             rival: None,
+            reads_last_name: false,
             rename: None,
             is_slow_to_load: false,
             reads_early: false,
@@ -349,10 +354,11 @@ impl Case {
         if let Some(rival) = self.rival.filter(|_| self.has_rival_load()) {
             text += &self.rival_load(rival, create);
         }
-        text += &self.check(if self.has_name_variable() {
-            "{{ name }}"
-        } else {
-            key
+        text += &self.check(&match (self.reads_last_name, self.rename) {
+            (true, Some(_)) => format!("{key}{RENAMED}"),
+            (true, None) => format!("{key}-second"),
+            _ if self.has_name_variable() => "{{ name }}".to_owned(),
+            _ => key.to_owned(),
         });
         if self.rival == Some(Rival::Unchecked) {
             text += "load = 'shop'\n";
@@ -406,10 +412,7 @@ impl Case {
             Some(Rival::SecondWrite) if self.has_server_ids => {
                 format!("{rival_step}effect = 'write'\n{create}\n")
             }
-            Some(Rival::SecondWrite) => {
-                rival_step.clone()
-                    + "effect = 'write'\nset.name = '{{ id }}-second'\nrequest = 'PUT /create/{{ name }}/1'\n"
-            }
+            Some(Rival::SecondWrite) if self.delete.is_none() => rival_step.clone() + SECOND_NAMED_WRITE,
             _ => String::new(),
         };
         if self.delay == (Delay::Accepted { is_polled: true }) {
@@ -452,6 +455,9 @@ impl Case {
                     "chance = 0.7\n"
                 };
             }
+        }
+        if self.rival == Some(Rival::SecondWrite) && self.delete.is_some() {
+            text += &(rival_step.clone() + SECOND_NAMED_WRITE);
         }
         if let Some(Rival::LastStep { has_same_line }) = self.rival {
             let method = if has_same_line { "POST" } else { "PUT" };

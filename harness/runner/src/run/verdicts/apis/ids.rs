@@ -215,29 +215,3 @@ fn generated_apis_never_pass_by_hiding_a_loss_behind_a_step_that_sends_the_same_
     }
     assert!(losses > 0, "no deletion was undone");
 }
-
-#[test]
-fn an_iteration_that_creates_two_items_never_passes_on_the_last_alone() {
-    for (has_server_ids, is_rehearsed) in [(true, true), (true, false), (false, true)] {
-        for (defect, exit) in [(None, Exit::Inconclusive), (Some(Defect::LosesAll), Exit::Unsafe)] {
-            let case = Case {
-                has_server_ids,
-                is_rehearsed,
-                read: if has_server_ids {
-                    Read::ById
-                } else {
-                    Read::StatusOnly
-                },
-                rival: Some(Rival::SecondWrite),
-                defect,
-                ..plain()
-            };
-            let (report, _) = run(&case);
-            assert_eq!(verdict(&report), exit, "{case:?}");
-            let names_step = report
-                .doubts()
-                .any(|doubt| doubt.cause.contains("`shop.rival` creates a second item"));
-            assert!(names_step || defect.is_some(), "{case:?}");
-        }
-    }
-}

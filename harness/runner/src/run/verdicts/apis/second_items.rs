@@ -1,0 +1,78 @@
+//! The laws on an iteration that writes a second item, of which the check reads only one.
+
+use tally_output::Exit;
+
+use super::case::{Case, Defect, Read, Rival, Step};
+use super::{plain, run, verdict};
+
+const ALWAYS: Option<Step> = Some(Step {
+    has_effect: true,
+    is_optional: false,
+});
+
+/// An API that gets two items in each iteration, with names that Tally chooses.
+fn two_items() -> Case {
+    Case {
+        read: Read::StatusOnly,
+        rival: Some(Rival::SecondWrite),
+        ..plain()
+    }
+}
+
+fn assert_inconclusive(case: &Case, cause: &str) {
+    let (report, _) = run(case);
+    assert_eq!(verdict(&report), Exit::Inconclusive, "{case:?}");
+    let causes: Vec<_> = report.doubts().map(|doubt| doubt.cause.clone()).collect();
+    assert!(causes.iter().any(|found| found.contains(cause)), "{causes:?}");
+}
+
+#[test]
+fn an_iteration_that_creates_two_items_never_passes_on_the_last_alone() {
+    for (has_server_ids, is_rehearsed) in [(true, true), (true, false), (false, true)] {
+        let case = Case {
+            has_server_ids,
+            is_rehearsed,
+            read: if has_server_ids {
+                Read::ById
+            } else {
+                Read::StatusOnly
+            },
+            ..two_items()
+        };
+        assert_inconclusive(&case, "`shop.rival` creates a second item");
+
+        let broken = Case {
+            defect: Some(Defect::LosesAll),
+            ..case
+        };
+        assert_eq!(verdict(&run(&broken).0), Exit::Unsafe, "{broken:?}");
+    }
+}
+
+#[test]
+fn a_new_item_does_not_vouch_for_the_deletion_of_another() {
+    let case = Case {
+        delete: ALWAYS,
+        defect: Some(Defect::Resurrects),
+        ..two_items()
+    };
+    assert_inconclusive(&case, "`shop.rival` creates a second item");
+}
+
+#[test]
+fn a_first_write_that_leaves_nothing_to_find_counts_only_if_its_own_value_is_compared() {
+    let unread = Case {
+        reads_last_name: true,
+        ..two_items()
+    };
+    assert_inconclusive(&unread, "no check sees the effect of the step `shop.create`");
+
+    // Only the creation sends the price.
+    let moved = Case {
+        reads_last_name: true,
+        rename: ALWAYS,
+        checks_price: true,
+        ..plain()
+    };
+    assert_eq!(verdict(&run(&moved).0), Exit::Pass);
+}
