@@ -36,7 +36,7 @@ pub(crate) use binding::model_scope;
 pub(crate) use contracts::contracts;
 pub(crate) use items::{Item, Session, Version};
 pub(crate) use read_back_check::ReadBackCheck;
-pub(crate) use steps::{BoundScenario, BoundStep};
+pub(crate) use steps::BoundScenario;
 pub(crate) use variables::Assignment;
 
 thread_local! {

@@ -50,8 +50,6 @@ pub(crate) struct BoundStep {
     pub(crate) sends_key: bool,
     /// The other values of the iteration that a read-back compares, and their sources, as far as they are in its request.
     pub(crate) compared_in_request: Vec<Name>,
-    /// Those of them that are in its body.
-    pub(crate) compared_in_body: Vec<Name>,
 }
 
 impl BoundStep {
@@ -131,7 +129,6 @@ impl BoundStep {
             sets_compared_variable: false,
             sends_key: false,
             compared_in_request: Vec::new(),
-            compared_in_body: Vec::new(),
         })
     }
 
@@ -418,10 +415,7 @@ impl BoundScenario {
         for (step, request) in self.steps.iter_mut().zip(requests) {
             let sent = with_sources(request.templates().flat_map(Template::names), &self.spec, scope);
             step.sends_key = sent.iter().any(|name| keys.contains(name));
-            let body = (request.body.iter()).chain(request.parts.iter().flat_map(|part| &part.value));
-            let in_body = with_sources(body.flat_map(Template::names), &self.spec, scope);
-            [step.compared_in_request, step.compared_in_body] = [sent, in_body]
-                .map(|names| names.into_iter().filter(|name| compared.contains(name)).collect());
+            step.compared_in_request = sent.into_iter().filter(|name| compared.contains(name)).collect();
         }
     }
 

@@ -6,7 +6,7 @@
 use tally_clients::Exchange;
 use tally_config::Effect;
 use tally_history::Found;
-use tally_request::{CellType, Name};
+use tally_request::CellType;
 use tally_trial::TrialError;
 
 use super::item::{Action, Item};
@@ -14,7 +14,7 @@ use crate::outcome;
 use crate::read_back::control::serial_number;
 use crate::read_back::reuse::reads_assigned_id;
 use crate::requests::observations::Renaming;
-use crate::requests::{BoundStep, ReadBackCheck, Session};
+use crate::requests::{ReadBackCheck, Session};
 use crate::scenario::read_back::item_variables;
 
 /// Whether `check` selects another item with the `new` values than with the `old`.
@@ -41,15 +41,12 @@ pub(super) fn shows_first_write(item: &Item<'_>) -> bool {
     let (Some(scenario), [first, later @ ..]) = (&item.load().scenario, &item.actions[..]) else {
         return true;
     };
-    let is_only_source = |values_of: fn(&BoundStep) -> &[Name]| {
-        let is_sent_again =
-            |name| (later.iter()).any(|action| values_of(&scenario.steps[action.step]).contains(name));
-        !values_of(&scenario.steps[first.step]).iter().all(is_sent_again)
-    };
-    later.iter().all(|action| action.declared_effect != Some(Effect::Write))
-        || is_only_source(|step| &step.compared_in_request)
-        // A later step may have the value in its path only to say which item it means.
-        || is_only_source(|step| &step.compared_in_body)
+    let compared_in = |action: &Action| &scenario.steps[action.step].compared_in_request;
+    let is_sent_again = |name| later.iter().any(|action| compared_in(action).contains(name));
+    later
+        .iter()
+        .all(|action| action.declared_effect != Some(Effect::Write))
+        || !compared_in(first).iter().all(is_sent_again)
 }
 
 /// If `action` has changed the name that `check` reads, reads the old one. Returns `None` if the name is the same, or the reply

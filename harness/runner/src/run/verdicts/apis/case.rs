@@ -412,7 +412,10 @@ impl Case {
             Some(Rival::SecondWrite) if self.has_server_ids => {
                 format!("{rival_step}effect = 'write'\n{create}\n")
             }
-            Some(Rival::SecondWrite) if self.delete.is_none() => rival_step.clone() + SECOND_NAMED_WRITE,
+            // The id is in the body of the first write only, but the second item shows it too.
+            Some(Rival::SecondWrite) if self.delete.is_none() => format!(
+                "body = '{{{{ id }}}}'\n{rival_step}headers.{NAME_HEADER} = '{{{{ id }}}}'\n{SECOND_NAMED_WRITE}"
+            ),
             _ => String::new(),
         };
         if self.delay == (Delay::Accepted { is_polled: true }) {

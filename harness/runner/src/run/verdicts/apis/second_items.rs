@@ -61,11 +61,14 @@ fn a_new_item_does_not_vouch_for_the_deletion_of_another() {
 
 #[test]
 fn a_first_write_that_leaves_nothing_to_find_counts_only_if_its_own_value_is_compared() {
-    let unread = Case {
-        reads_last_name: true,
-        ..two_items()
-    };
-    assert_inconclusive(&unread, "no check sees the effect of the step `shop.create`");
+    for read in [Read::StatusOnly, Read::ById] {
+        let unread = Case {
+            read,
+            reads_last_name: true,
+            ..two_items()
+        };
+        assert_inconclusive(&unread, "no check sees the effect of the step `shop.create`");
+    }
 
     // Only the creation sends the price.
     let moved = Case {
