@@ -44,7 +44,7 @@ within = "0s"
 request = "/{{ id }}"
 that = "json('$.data') == 7"
 [[expect]]
-that = "lost == 0""#;
+that = "lost == 0 && success_rate > 50%""#;
     run(
         &Sandbox::new(),
         server,
@@ -73,13 +73,26 @@ fn an_error_that_the_condition_leaves_out_proves_a_loss() {
 }
 
 #[test]
-fn an_undeclared_error_is_inconclusive_and_names_the_key() {
-    for server in [
-        store(GRAPHQL, |method, _| method == "GET"),
-        store(JSON_RPC, |method, count| method == "PUT" && count % 3 == 0),
+fn an_undeclared_error_of_a_read_back_is_inconclusive_and_names_the_key() {
+    let server = store(GRAPHQL, |method, _| method == "GET");
+    let done = read_back(&server, WRITES, &["--set", "phases.drain=1s"]).expect(3);
+    says(&done, "the body reports an error");
+}
+
+#[test]
+fn a_standard_error_is_no_success_unless_a_check_expects_it() {
+    let call = "iterations = 6\nrequest = 'POST /graphql'\nbody = '{}'";
+    let expected = format!("{call}\ncheck = \"json('$.errors[0].message') == 'away'\"");
+    for (body, load, code) in [
+        (GRAPHQL, call, 1),
+        (JSON_RPC, call, 1),
+        (GRAPHQL, expected.as_str(), 0),
+        (r#"{"data": {"errors": []}}"#, call, 0),
     ] {
-        let done = read_back(&server, WRITES, &["--set", "phases.drain=1s"]).expect(3);
-        says(&done, "the body reports an error");
+        let done = run(&Sandbox::new(), &store(body, |_, _| true), load, UNHURRIED).expect_of_run(code);
+        if code == 1 {
+            says(&done, "BODY_ERROR");
+        }
     }
 }
 

@@ -190,7 +190,7 @@ fn with_response(
     response: &Response,
     values: &Values<'_>,
 ) -> (Completion, String) {
-    let status_or_doubt = request.try_status(response);
+    let status_or_doubt = request.try_status_under_load(response, &load.checks);
     let status = status_or_doubt
         .clone()
         .unwrap_or_else(|_| request.protocol.status(response));

@@ -145,6 +145,8 @@ pub struct PreparedRequest {
     pub(crate) is_foreign: bool,
     /// The condition that recognises an error in the body of a success; see [`Service::error`].
     error_condition: Option<Box<BoundCheck>>,
+    /// See [`body_error::may_be_call`].
+    may_be_call: bool,
 }
 
 impl PreparedRequest {
@@ -167,6 +169,7 @@ impl PreparedRequest {
             bound,
             purpose: Purpose::of(request),
             is_foreign: false,
+            may_be_call: body_error::may_be_call(request),
             error_condition: service
                 .error
                 .as_ref()
@@ -189,6 +192,7 @@ impl PreparedRequest {
             bound,
             purpose: Purpose::of(request),
             is_foreign: true,
+            may_be_call: false,
             error_condition: None,
         })
     }

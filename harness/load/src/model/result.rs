@@ -15,6 +15,7 @@ use tally_request::{
 };
 
 use super::ModelLoad;
+use crate::protocol::BODY_ERROR;
 use crate::transcript::excerpt;
 
 /// The expressions that read an operation's result from a response; see [`OperationSpec`].
@@ -95,7 +96,9 @@ pub(super) fn reply(
     if is_declined || (can_be_declined && is_named_refusal(model, call, n, response, status)?) {
         return Ok(Some(Reply::default()));
     }
-    if !done.is_acknowledged() {
+    // To a model, an error that the file does not declare may be a result, such as an absent key.
+    let has_undeclared_error = done.status == Some(BODY_ERROR) && status != BODY_ERROR;
+    if !done.is_acknowledged() && !has_undeclared_error {
         return Ok(None);
     }
 

@@ -1,20 +1,46 @@
 //! Errors that a service reports in the body of a response whose status is a success.
 //!
 //! The user describes such errors with the condition `error` in `[target]`. A response for which that condition passes
-//! is an error.
+//! is an error. Without the condition, the standard errors of GraphQL and JSON-RPC count.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use tally_clients::Response;
-use tally_request::{CheckOutcome, Meaning, Status, Values};
+use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, Status, Values};
 
 use super::PreparedRequest;
 
 /// The status of such a response. Its outcome is unknown, because a part of a GraphQL mutation may have taken effect.
 pub(crate) const BODY_ERROR: Status = Status::named("BODY_ERROR", Meaning::Unknown);
 
+/// Whether a request may be a call of GraphQL or JSON-RPC. Other responses need not be decoded to look for their errors.
+/// With `GET`, a call is in the parameter `query`, `method` or, if it is persisted, `extensions`.
+pub(super) fn may_be_call(request: &Request) -> bool {
+    let line = request.line();
+    let parameters = ["query=", "method=", "extensions="];
+    request.syntax.is_none()
+        && (line.starts_with("POST ") || parameters.iter().any(|name| line.contains(name)))
+}
+
 impl PreparedRequest {
+    /// Like [`Self::try_status`] for a request of the load, where a standard error is a [`BODY_ERROR`] too. One of the
+    /// load's `checks` that is about errors decides instead, since it may expect them.
+    pub(crate) fn try_status_under_load(
+        &self,
+        response: &Response,
+        checks: &[(String, BoundCheck)],
+    ) -> Result<Status, String> {
+        let is_error = self.may_be_call
+            && self.standard_error_field(response).is_some()
+            && !checks.iter().any(|(_, check)| check.text().contains("$.error"));
+        if is_error {
+            Ok(BODY_ERROR)
+        } else {
+            self.try_status(response)
+        }
+    }
+
     /// The status of a response, or [`BODY_ERROR`]. Fails if the target's `error` cannot be evaluated.
     pub(crate) fn try_status(&self, response: &Response) -> Result<Status, String> {
         let status = self.protocol.status(response);
@@ -49,11 +75,20 @@ impl PreparedRequest {
     /// Fails if a successful response has the form of an error, and the target has no `error` that says what it means. It could
     /// be a failure or "not found", so no checker may take it as data.
     pub(crate) fn require_data(&self, response: &Response) -> Result<(), String> {
+        match self.standard_error_field(response) {
+            Some(field) => Err(format!(
+                "the body reports an error; say which ones are failures with `error = \"json('$.{field}')\"` in `[target]`"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The field in which a successful response has a standard error; none if the target has an `error` of its own.
+    fn standard_error_field(&self, response: &Response) -> Option<&'static str> {
         if self.error_condition.is_some() || !matches!(self.protocol.status(response), Status::Http(200..300))
         {
-            return Ok(());
+            return None;
         }
-
         let field = self.decode(response, Duration::ZERO, |view| {
             // The search matches `"error"` and `"errors"`, and saves parsing most bodies.
             if view.text().contains("\"error") {
@@ -62,12 +97,7 @@ impl PreparedRequest {
                 None
             }
         });
-        match field {
-            Ok(Some(field)) => Err(format!(
-                "the body reports an error; say which ones are failures with `error = \"json('$.{field}')\"` in `[target]`"
-            )),
-            _ => Ok(()),
-        }
+        field.ok().flatten()
     }
 }
 
