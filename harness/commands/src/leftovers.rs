@@ -1,14 +1,21 @@
-//! Removes the Compose projects that dead runs have left in Docker.
+//! Removes what dead runs have left: processes, and Compose projects in Docker.
 
 use serde_json::json;
 use tally_container_target::find_leftovers;
 use tally_output::{Exit, Output};
 
-/// Removes the projects whose run has ended, and returns their names. A dry run only names them.
+/// Removes the processes and projects whose run has ended, and returns the projects' names. A dry run only names them.
 ///
 /// # Errors
 /// If one cannot be removed; that has been printed.
 pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>, Exit> {
+    for (id, command) in tally_programs::end_leftovers(is_dry_run) {
+        let verb = if is_dry_run { "would end" } else { "ended" };
+        output.line(&format!(
+            "{verb} process {id}, which a dead run had left: {command}"
+        ));
+    }
+
     let report_failure = |why: String| {
         output.error(&why, Some("`docker compose ls --all` shows what is left"));
         Exit::Cleanup
@@ -39,7 +46,7 @@ pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>
     failure.map_or(Ok(removed), Err)
 }
 
-/// `tally down` for Docker alone.
+/// `tally down` without the platform.
 pub(crate) fn down(output: &Output) -> Exit {
     match remove_leftovers(false, output) {
         Ok(projects) => {

@@ -33,4 +33,4 @@ pub use programs::{Left, NotReady, Phase, Phases, Programs, State};
 pub use sandbox::{Sandbox, User};
 pub use sites::read_sites;
 pub use supervisor::interference::record as record_interference;
-pub use supervisor::{Exited, GRACE, last_lines, leftovers, run_once, serve};
+pub use supervisor::{Exited, GRACE, end_leftovers, last_lines, leftovers, run_once, serve};

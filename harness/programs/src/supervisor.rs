@@ -91,6 +91,16 @@ pub fn leftovers() -> Vec<(u32, String)> {
     describe(&tally_supervisor::leftovers())
 }
 
+/// Kills the processes that a killed supervisor has certainly left, and returns their ids and command lines. A dry run
+/// only returns them.
+pub fn end_leftovers(is_dry_run: bool) -> Vec<(u32, String)> {
+    let described = describe(&tally_supervisor::certain_leftovers());
+    for (id, _) in described.iter().filter(|_| !is_dry_run) {
+        tally_supervisor::signal(*id, tally_supervisor::Signal::KILL);
+    }
+    described
+}
+
 fn describe(processes: &[Process]) -> Vec<(u32, String)> {
     let describe = |process: &Process| (process.id, sanitize(process.arguments().join(" ").trim()));
     processes.iter().map(describe).collect()

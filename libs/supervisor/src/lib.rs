@@ -21,4 +21,4 @@ pub use coprocess::{Coprocess, Script};
 pub use poll::{Poller, poll_until};
 pub use process::{Process, describe_exit, has_name, own_resident_bytes, signal};
 pub use rustix::process::Signal;
-pub use tree::{CommandLine, ProcessTree, is_supervisor, kill_leftovers, leftovers};
+pub use tree::{CommandLine, ProcessTree, certain_leftovers, is_supervisor, kill_leftovers, leftovers};

@@ -129,6 +129,21 @@ pub fn leftovers() -> Vec<Process> {
     all
 }
 
+/// Those of the [`leftovers`] that are certainly Tally's, and so may be ended: they carry the mark themselves, and are not
+/// in a container, where the mark would name a process of another PID namespace.
+pub fn certain_leftovers() -> Vec<Process> {
+    let namespace_of = |id: u32| std::fs::read_link(format!("/proc/{id}/ns/pid")).ok();
+    let own_id = std::process::id();
+    let own_namespace = namespace_of(own_id);
+    let mut all = Process::all();
+    all.retain(|process| {
+        supervisor_of(process).is_some_and(|id| !is_supervisor(id) && belongs_to(process, id))
+            && process.id != own_id
+            && namespace_of(process.id) == own_namespace
+    });
+    all
+}
+
 /// Kills the processes that a killed supervisor has left.
 pub fn kill_leftovers(supervisor: u32) {
     for process in Process::all() {
