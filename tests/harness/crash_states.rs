@@ -310,6 +310,9 @@ fn a_hunt_says_why_it_kept_a_run() {
     }
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
     let file = experiment(&sandbox, "refuses", "state = 'synced'");
+    // A hunt takes over the file's limit on errors. Under the default, they would be a finding.
+    let text = std::fs::read_to_string(sandbox.path(&file)).unwrap();
+    sandbox.write(&file, &(text + "\n[[expect]]\nthat = 'success_rate >= 0%'\n"));
     let done = sandbox.tally(&["hunt", "--for", "0s", &file]).expect(3);
     let mut lines = done.out.split_once("kept: ").unwrap().1.lines();
     assert!(sandbox.path(lines.next().unwrap()).exists(), "{}", done.out);

@@ -284,7 +284,7 @@ steps = [
   { request = "/x/{{ word }}" },
 ]
 [[expect]]
-that = "rate(metric.errors) == 10% && sum(metric.cost) == -25 && count(metric.checks) == 20 && rate(metric.checks) == 50%""#;
+that = "rate(metric.errors) == 10% && sum(metric.cost) == -25 && count(metric.checks) == 20 && rate(metric.checks) == 50% && error_rate < 10%""#;
     says(
         &run(&sandbox, &server, load, UNHURRIED).expect_of_run(0),
         "1 user, 10 iterations (1 with an error)",

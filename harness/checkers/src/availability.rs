@@ -24,7 +24,7 @@ const STATE_DEADLINE: &str =
     "a one-way change has no deadline: expect a `time_to_recover` to require a recovery";
 const DELAY_RESTART: &str =
     "move the restart beyond the deadline, to see whether the service recovers without it";
-const STATE_BUDGET: &str = "check the causes of the errors; more requests before the fault can prove that they are not routine. If they are acceptable, expect a `success_rate` or a longer `time_to_recover`";
+const STATE_BUDGET: &str = "check the causes of the errors. If they are acceptable, expect a `success_rate` or a longer `time_to_recover`";
 const CHECK_REJECTIONS: &str = "the service rejects the requests as invalid, which may be their own fault: find out why, or expect a `success_rate`";
 const OUTLAST_DEADLINE: &str = "check the causes of the errors; your `success_rate` can judge them if `phases.measure` lasts well beyond the deadline";
 const SEPARATE_FAULTS: &str = "another fault may have prolonged the outage: move the faults apart, or expect a longer `time_to_recover`";
@@ -205,10 +205,6 @@ impl Checker for Availability {
         let final_reads = trial.reader.document::<Vec<RequestRecord>>(FINAL_READS)?;
         for record in final_reads.iter().flatten() {
             self.timeline.add_final_read(record);
-        }
-        for (load, budget) in self.timeline.measured_budgets(&self.faults) {
-            let millionths = (budget * 1e6) as u32;
-            report.error_budgets.insert(load, millionths);
         }
 
         let mut outages = self.timeline.outages(&self.faults);

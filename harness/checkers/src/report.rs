@@ -174,9 +174,6 @@ pub struct CheckReport {
     /// The results of each check with `when = "after"`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_backs: Vec<CheckCounts>,
-    /// For each load with errors before the first fault: the millionths of its requests that may fail after a recovery.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub error_budgets: BTreeMap<String, u32>,
     /// The outages, in the order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<tally_history::Outage>,

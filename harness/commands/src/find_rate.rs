@@ -5,11 +5,7 @@
 
 use std::time::Duration;
 
-use tally_config::{
-    DEFAULT_EXPECTATION, Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service,
-    TOO_FEW_REQUESTS, amount_keys,
-};
-use tally_history::window_name;
+use tally_config::{Experiment, MAX_OPEN_SERVICE, Scenario, Service, TOO_FEW_REQUESTS, amount_keys};
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
@@ -68,21 +64,6 @@ impl<'a> ScalableExperiment<'a> {
             }
         }
         file.retain(|key, _| !matches!(key, "compare" | "trials"));
-
-        // Latency covers successful requests only, so a bound on it alone would hold for a service that rejects most.
-        let mut metrics = original
-            .expectations
-            .iter()
-            .flat_map(|expectation| expectation.metrics())
-            .flat_map(MetricRef::metrics);
-        if !metrics.any(|metric| matches!(metric, Metric::SuccessRate | Metric::ErrorRate))
-            && let Some(Value::Array(expectations)) = file.get_mut("expect")
-        {
-            expectations.push(table([
-                ("that", text(DEFAULT_EXPECTATION)),
-                ("when", text(window_name::STEADY)),
-            ]));
-        }
 
         Some(Self {
             file,

@@ -109,7 +109,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         .any(|expectation| !expectation.is_default)
         || experiment.compare.is_some()
     {
-        output.note("the search looks for checker violations and crashes; [[expect]] and [compare] apply only to `tally run`");
+        output.note("the search looks for checker violations, crashes and errors outside the faults; of [[expect]] it takes only how many errors you allow, and it ignores [compare]");
     }
     let mut runner = Runner::new(
         &service.folder,

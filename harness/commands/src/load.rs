@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tally_config::{DEFAULT_EXPECTATION, Metric, MetricRef, Url, parse_condition};
+use tally_config::Url;
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
@@ -211,13 +211,6 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
         ])
     });
 
-    // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
-    let has_error_limit = args.expect.iter().any(|that| names_success_or_error_rate(that));
-    let mut expectations = args.expect.clone();
-    if !has_error_limit {
-        expectations.push(DEFAULT_EXPECTATION.to_owned());
-    }
-
     let mut keys = vec![
         ("version", Value::Integer(1)),
         ("name", text(&args.name)),
@@ -236,9 +229,9 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
         (
             "expect",
             Value::Array(
-                expectations
-                    .into_iter()
-                    .map(|that| table([("that", text(&that))]))
+                args.expect
+                    .iter()
+                    .map(|that| table([("that", text(that))]))
                     .collect(),
             ),
         ),
@@ -257,15 +250,6 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     }
 
     render_file(keys)
-}
-
-/// False for an invalid condition, which is reported when the experiment is read.
-fn names_success_or_error_rate(that: &str) -> bool {
-    let Ok(condition) = parse_condition(that, &tally_runner::registry().format.metrics()) else {
-        return false;
-    };
-    let mut metrics = condition.metrics().into_iter().flat_map(MetricRef::metrics);
-    metrics.any(|metric| matches!(metric, Metric::SuccessRate | Metric::ErrorRate))
 }
 
 /// The `[[program]]` of the words after `--`.
@@ -546,11 +530,16 @@ mod tests {
             ("max(latency) < 1s", true),
             ("success_rate > 50%", false),
             ("max(latency) < 1s && 50% > error_rate", false),
-            ("login_error_rate < 50%", true),
+            ("goodput > 5", true),
             ("error_rate < 50%", false),
         ] {
             let text = written(&["http://127.0.0.1:8080/", "--expect", that]).unwrap();
-            assert_eq!(text.contains(DEFAULT_EXPECTATION), usual, "{text}");
+            let experiment = tally_config::parse(&text, &tally_config::Format::default()).unwrap();
+            let has_default = experiment
+                .expectations
+                .iter()
+                .any(|expectation| expectation.is_default);
+            assert_eq!(has_default, usual, "{text}");
         }
     }
 
@@ -588,10 +577,7 @@ mod tests {
         assert!(written(&["http://127.0.0.1:1", "-H", "nothing"]).is_err());
         assert!(written(&["http://127.0.0.1:1", "-d", "@no/such/file"]).is_err());
         let usual = written(&["127.0.0.1:1"]).unwrap();
-        assert!(
-            usual.contains(DEFAULT_EXPECTATION) && usual.contains("GET /"),
-            "{usual}"
-        );
+        assert!(usual.contains("GET /"), "{usual}");
         let with_values = written(&["http://127.0.0.1:1/u/{{ id }}"]).unwrap();
         assert!(with_values.contains("GET /u/{{ id }}"), "{with_values}");
     }

@@ -10,9 +10,6 @@ use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
 use crate::{Condition, Evaluation, Metric, MetricRef, keys, parse_condition};
 
-/// What is expected of requests and scenarios unless the user says otherwise.
-pub const DEFAULT_EXPECTATION: &str = "success_rate >= 99%";
-
 /// The part of a trial to which an expectation applies.
 ///
 /// A request belongs to the part in which it was due. The correctness counters (see [`crate::Metric::is_safety`]) always
@@ -69,7 +66,7 @@ pub struct Expectation {
     pub abort: bool,
     /// How long it may fail without interruption before `abort` stops the trial.
     pub grace: Duration,
-    /// Whether Tally added it, because the file has no expectation.
+    /// Whether Tally added it, to enforce an [`ErrorLimit`](crate::ErrorLimit).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_default: bool,
 }

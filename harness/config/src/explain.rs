@@ -167,14 +167,15 @@ fn write_explanation(
             ""
         };
         let default_note = if expectation.is_default {
-            "; the default without [[expect]]"
+            "; the default limit on errors"
         } else {
             ""
         };
         writeln!(
             out,
             "  {} ({}){precondition_note}{abort_note}{default_note}",
-            expectation.that, expectation.when
+            expectation.text(),
+            expectation.when
         )?;
     }
     if experiment.expectations.is_empty() {

@@ -8,6 +8,7 @@ mod compare;
 mod compose;
 mod diagnose;
 mod document;
+mod error_limits;
 mod expand;
 mod expect;
 mod expectation;
@@ -44,7 +45,8 @@ pub use compare::{Compare, CompareOrder};
 pub use compose::{ComposeReader, ComposeService};
 pub use diagnose::{Diagnostics, Draft, Place, did_you_mean, one_of, quoted};
 pub use document::{Entry, Node, Value};
-pub use expect::{DEFAULT_EXPECTATION, Expectation, When};
+pub use error_limits::ErrorLimit;
+pub use expect::{Expectation, When};
 pub use expectation::{
     Comparison, Condition, Evaluation, Interval, Limit, MetricRef, Sample, Term, Unit, parse_condition,
 };

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_history::{LoadPromises, Promises, Window};
+use tally_history::{DEFAULT_ERROR_BUDGET, LoadPromises, Promises, Window};
 
 use crate::{Expectation, Experiment, Limit, Plan, When};
 
@@ -27,18 +27,23 @@ impl Plan {
 impl Experiment {
     /// The promises for a trial of `plan`.
     pub fn promises(&self, plan: &Plan) -> Promises {
-        let loads = self.loads.iter().map(|load| {
+        let limits = self.error_limits();
+        let loads = self.loads.iter().enumerate().map(|(index, load)| {
+            let of_load = limits
+                .iter()
+                .filter(|limit| limit.name.split('.').next() == Some(&load.name));
+            let limit = of_load
+                .map(|limit| limit.share)
+                .fold(DEFAULT_ERROR_BUDGET, f64::max);
             let mut promises = LoadPromises {
+                max_routine_errors: Some(limit + self.tolerated_share(index)),
                 is_closed: load.pattern.max_users().is_some(),
                 ..LoadPromises::default()
             };
             for expectation in &self.expectations {
-                let applies = expectation
-                    .selection
-                    .load
-                    .as_ref()
-                    .is_none_or(|name| *name == load.name);
-                if applies && expectation.selection.node.is_none() {
+                let selection = &expectation.selection;
+                let applies = selection.load.as_ref().is_none_or(|name| *name == load.name);
+                if applies && selection.node.is_none() {
                     loosen_limits(&mut promises, expectation);
                 }
             }
@@ -57,6 +62,19 @@ impl Experiment {
                 .is_some_and(|service| service.client.follow.is_none()),
             loads: loads.collect(),
         }
+    }
+
+    /// The largest `tolerate` of the load with this `index`, or of one of its steps.
+    fn tolerated_share(&self, index: usize) -> f64 {
+        let Some(spec) = self
+            .requested_service()
+            .and_then(|service| service.loads.get(index))
+        else {
+            return 0.0;
+        };
+        let steps = spec.scenario.iter().flat_map(|scenario| &scenario.steps);
+        let millionths = steps.filter_map(|step| step.tolerate).chain(spec.tolerate).max();
+        f64::from(millionths.unwrap_or(0)) / 1e6
     }
 
     /// The time allowed for a recovery, in nanoseconds: the longest limit on `time_to_recover`. Unless a limit covers
@@ -91,7 +109,7 @@ fn loosen_limits(promises: &mut LoadPromises, expectation: &Expectation) {
         !matches!(expectation.when, When::Before | When::During(_)) && expectation.selection.status.is_none();
     for limit in expectation.condition.limits() {
         match limit {
-            // The default is shared by all loads and leaves out tolerated failures, so it says nothing about this one.
+            // Only the user can allow an outage that is small beside a long run, so a default states no budget.
             Limit::Errors(share) if covers_recovery && !expectation.is_default => {
                 promises.error_budget = Some(promises.error_budget.map_or(share, |other| other.max(share)));
             }

@@ -1,7 +1,6 @@
 //! Reads an [`Experiment`] from text: parses the TOML, applies overrides, reads every table and collects all diagnostics.
 
 mod custom_metrics;
-mod default_expectation;
 mod faults;
 mod scheme;
 mod top;

@@ -133,7 +133,7 @@ fn without_a_plugin_a_file_needs_a_target() {
 }
 
 #[test]
-fn requests_without_an_expectation_have_to_succeed_outside_the_faults() {
+fn requests_without_a_limit_on_errors_have_to_succeed_outside_the_faults() {
     let expected = |tables: &str| {
         let text = format!(
             "version = 1\nname = 'a'\nphases = {{ measure = '5s' }}\ntarget = {{ command = ['store', '{{{{ port }}}}'] }}\n\
@@ -153,7 +153,10 @@ fn requests_without_an_expectation_have_to_succeed_outside_the_faults() {
         expected("[[expect]]\nthat = 'error_rate < 50%'"),
         "error_rate < 50% (measure)"
     );
-    let register = "[[load]]\nname = 'put'\nrate = '9/s'\nrequest = 'PUT /k'\nbody = '{{ id }}'\nwrites = { key = 'k', value = '{{ id }}' }\n\
-                    [[load]]\nname = 'get'\nrate = '9/s'\nrequest = 'GET /k'\nreads = { key = 'k', value = 'body' }";
-    assert_eq!(expected(register), "success_rate >= 99% [load page] (measure)");
+    let model = "[[load]]\nname = 'kv'\nrate = '9/s'\nmodel = 'counter'\nadd = 'POST /{{ key }}'\nread = 'GET /{{ key }}'\n\
+                 [[expect]]\nthat = 'wrong == 0'";
+    assert_eq!(
+        expected(model),
+        "wrong == 0 (measure), success_rate >= 99% [load page] (measure), success_rate >= 99% [load kv] (measure)"
+    );
 }

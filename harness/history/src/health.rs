@@ -147,15 +147,6 @@ impl JudgedLane<'_> {
 }
 
 impl Timeline {
-    /// For each load that had errors before the first fault and no stated budget: its name, and the share that counts as healthy.
-    pub fn measured_budgets(&self, faults: &[FaultRecord]) -> Vec<(String, f64)> {
-        let standards = self.lanes(faults).map(|(load, lanes)| (load, lanes[0].standard));
-        standards
-            .filter(|(_, standard)| standard.baseline_error_share > 0.0 && standard.stated_budget == 0.0)
-            .map(|(load, standard)| (self.name(load, Lane::Whole), standard.budget.strict))
-            .collect()
-    }
-
     /// How long the service may take to recover once a fault has ended.
     fn time_allowed(&self) -> Duration {
         self.promises.recovery.map_or(Duration::MAX, Duration::from_nanos)
@@ -223,9 +214,8 @@ impl Timeline {
             let mut standard = Standard::from_baseline(slots, before_faults, promises);
             match lane {
                 Lane::Whole => {
-                    standard.budget = standard
-                        .budget
-                        .map(|share| share.min(promises.error_budget.unwrap_or(1.0)));
+                    let limit = promises.error_budget.or(promises.max_routine_errors);
+                    standard.budget = standard.budget.map(|share| share.min(limit.unwrap_or(1.0)));
                 }
                 Lane::Node(_) if clients_move || has_roles => continue,
                 // All nodes get the same requests, and the whole load is the larger sample.

@@ -114,7 +114,7 @@ pub use op::{
 };
 pub use outage::{Lapse, Outage};
 pub use plugin::{Measurements, Plugin, PluginLine};
-pub use promises::{LoadPromises, Promises};
+pub use promises::{DEFAULT_ERROR_BUDGET, LoadPromises, Promises};
 pub use read_back::{Found, ReadBack};
 pub use reader::{HUNTS, RunReader};
 pub use record::{Effect, FaultRecord, SCHEMA_VERSION, Sample, is_retired};

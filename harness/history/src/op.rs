@@ -308,3 +308,11 @@ pub struct RequestRecord {
     /// How it ended.
     pub done: Completion,
 }
+
+impl RequestRecord {
+    /// Whether a database rolled back this operation of a model because it conflicted with another (SQLSTATE class 40).
+    /// Isolation works that way, so the service has not failed.
+    pub(crate) fn is_abort(&self) -> bool {
+        self.op.input.is_some() && matches!(self.done.code.as_deref(), Some("40001" | "40P01"))
+    }
+}

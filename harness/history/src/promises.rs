@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::window::Window;
 
+/// The share of a load's requests that may fail, unless the file says otherwise.
+pub const DEFAULT_ERROR_BUDGET: f64 = 0.01;
+
 /// What the service is held to. It follows from the file alone, so no response can change it. Times are in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Promises {
@@ -22,6 +25,9 @@ pub struct Promises {
 pub struct LoadPromises {
     /// The share of requests that may fail, if an expectation states one.
     pub error_budget: Option<f64>,
+    /// The share that may fail outside the faults, by the load's limit on errors and its `tolerate`. Older trials lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_routine_errors: Option<f64>,
     /// The highest limit on latency that an expectation states.
     pub latency: Option<u64>,
     /// Whether users wait for each response before they send again.

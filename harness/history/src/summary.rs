@@ -163,6 +163,9 @@ pub struct Counts {
     /// Of those that did not succeed: failed a check to which `tolerate` applies.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tolerated: u64,
+    /// Of those that did not succeed: operations of a model that the database rolled back after a conflict.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub aborted: u64,
     /// The bytes of all requests, without TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub bytes_sent: u64,

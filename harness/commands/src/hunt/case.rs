@@ -5,9 +5,9 @@
 
 use std::fmt;
 
-use tally_config::{Experiment, Plan, parse_duration};
+use tally_config::{ErrorLimit, Experiment, Plan, parse_duration};
 use tally_core::Moment;
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, window_name};
 use toml::{Table, Value};
 
 use crate::experiment_file::{self, ProblemWithHelp};
@@ -16,6 +16,8 @@ use crate::experiment_file::{self, ProblemWithHelp};
 pub(super) struct Case {
     /// The original experiment file, which supplies every setting that the other fields do not replace.
     file: Table,
+    /// The limits on errors that the file has made looser than the default.
+    relaxed_limits: Vec<ErrorLimit>,
     pub(super) seed: u64,
     pub(super) warmup: u64,
     pub(super) measure: u64,
@@ -152,7 +154,9 @@ impl Case {
             Some(occurrence)
         });
 
+        let limits = experiment.error_limits().into_iter();
         Ok(Self {
+            relaxed_limits: limits.filter(ErrorLimit::is_relaxed).collect(),
             seed: experiment.seed,
             warmup: experiment.phases.warmup.as_millis() as u64,
             measure: experiment.phases.measure.as_millis() as u64,
@@ -215,7 +219,26 @@ impl Case {
         case
     }
 
-    /// The case as an experiment file, without expectations and comparisons.
+    /// The `[[expect]]` tables of the relaxed limits, for the loads that shrinking has left.
+    fn expectations(&self) -> Vec<Value> {
+        let has_load = |limit: &&ErrorLimit| {
+            let mut names = self
+                .loads
+                .iter()
+                .map(|load| load.get("name").and_then(Value::as_str));
+            names.any(|name| name == limit.name.split('.').next())
+        };
+        let table = |limit: &ErrorLimit| {
+            experiment_file::table([
+                ("that", limit.condition().into()),
+                ("when", window_name::STEADY.into()),
+                ("load", limit.name.as_str().into()),
+            ])
+        };
+        self.relaxed_limits.iter().filter(has_load).map(table).collect()
+    }
+
+    /// The case as an experiment file, without comparisons, and with no expectations but limits on errors.
     pub(super) fn text(&self) -> Result<String, ProblemWithHelp> {
         let mut file = self.file.clone();
         file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
@@ -224,6 +247,7 @@ impl Case {
             phases.insert("warmup".into(), duration_text(self.warmup).into());
             phases.insert("measure".into(), duration_text(self.measure).into());
         }
+        file.insert("expect".into(), self.expectations().into());
         file.insert("load".into(), self.loads.clone().into());
         file.insert(
             "fault".into(),

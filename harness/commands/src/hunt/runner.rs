@@ -9,7 +9,7 @@ use tally_config::Experiment;
 use tally_disk::{Site, SiteTable};
 use tally_history::{FaultRecord, Validity, remove_data};
 use tally_output::{Exit, Output, Progress};
-use tally_reports::{Claim, Reason, TrialReport};
+use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, TrialReport};
 use tally_runner::run::{Interrupt, Settings, execute, worst};
 
 use super::backoff::Backoff;
@@ -45,7 +45,7 @@ impl Run {
     }
 }
 
-/// A violation, a program that exited or stayed down, or a service that stopped serving.
+/// A violation, a program that exited or stayed down, or a service that stopped serving or fails too often.
 #[derive(Clone, Debug)]
 pub(super) struct Finding {
     pub(super) exit: Exit,
@@ -129,8 +129,6 @@ impl<'a> Runner<'a> {
                 return Ok(None);
             }
         };
-        // Errors alone are no finding, so the default expectation does not apply either.
-        experiment.expectations.clear();
         if let Some(service) = experiment.service_mut() {
             service.folder = self.folder.to_owned();
             fingerprint_files(service, &self.output)?;
@@ -156,7 +154,7 @@ impl<'a> Runner<'a> {
         let outcome = if matches!(exit, Exit::Fail | Exit::Unsafe) {
             Outcome::Finding(Finding {
                 exit,
-                kinds: failure_kinds(&trial),
+                kinds: failure_kinds(&trial, &report.claims),
                 suspects: suspected_faults(&trial),
                 sentence: report.sentence,
                 last_log_line: last_log_line(&trial),
@@ -298,7 +296,7 @@ fn read_site_tables(experiment: &Experiment, run: &Path) -> BTreeMap<String, Sit
         .collect()
 }
 
-fn failure_kinds(trial: &TrialReport) -> Vec<String> {
+fn failure_kinds(trial: &TrialReport, claims: &[Claim]) -> Vec<String> {
     let correctness = || trial.correctness.iter();
     let mut kinds: Vec<String> = correctness()
         .flat_map(|correctness| &correctness.violations)
@@ -311,7 +309,16 @@ fn failure_kinds(trial: &TrialReport) -> Vec<String> {
         kinds.extend(violated.map(|result| result.checker.clone()));
     }
     if kinds.is_empty() {
-        kinds.push("the service exited or stayed down".to_owned());
+        // The only expectations of a case are its limits on errors.
+        let mut violated = claims
+            .iter()
+            .filter(|claim| matches!(claim.state, ClaimState::Violated(_)));
+        let kind = if violated.all(|claim| claim.subject == ClaimSubject::Expectation) {
+            "errors outside the faults"
+        } else {
+            "the service exited or stayed down"
+        };
+        kinds.push(kind.to_owned());
     }
     kinds.dedup();
     kinds
@@ -386,7 +393,11 @@ fn examine_claims(claims: &[Claim], is_failing: bool) -> Outcome {
         return Outcome::Unchecked(claim.text.clone());
     }
 
-    let Some(claim) = worst(claims) else {
+    // A schedule may leave too little time outside its faults to decide a limit on errors.
+    let others = claims
+        .iter()
+        .filter(|claim| claim.subject != ClaimSubject::Expectation);
+    let Some(claim) = worst(others) else {
         return Outcome::NoViolation;
     };
     let doubt = claim.text.clone();
@@ -410,7 +421,6 @@ fn last_log_line(trial: &TrialReport) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use tally_history::{CheckResult, Coverage, Doubt};
-    use tally_reports::{ClaimState, ClaimSubject};
     use tally_runner::run::{Extent, of_checkers};
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_config::{DEFAULT_EXPECTATION, MAX_FILE_BYTES, Url};
+use tally_config::{MAX_FILE_BYTES, Url};
 use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
@@ -88,10 +88,6 @@ pub(super) fn experiment(
         ("target", target_table(origin, &common, connection)?),
         ("load", Value::Array(vec![Value::Table(load)])),
         ("check", Value::Array(checks)),
-        (
-            "expect",
-            Value::Array(vec![table([("that", text(DEFAULT_EXPECTATION))])]),
-        ),
     ])?;
 
     if file_text.len() > MAX_FILE_BYTES {

@@ -208,9 +208,9 @@ pub(super) fn read(
         plugin.validate(&experiment, &phases, &places.loads, &places.faults, diagnostics);
     }
     validate::check(&experiment, format, &places, diagnostics);
-    if keys.expect.is_empty() {
-        experiment.expectations = super::default_expectation::defaults(&experiment);
-    }
+    // They come last, so that the file's own keep their indices.
+    let defaults = experiment.default_expectations();
+    experiment.expectations.extend(defaults);
     Some(experiment)
 }
 

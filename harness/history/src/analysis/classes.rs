@@ -59,6 +59,8 @@ pub(super) struct Class {
     code: u16,
     cause: Option<Cause>,
     check: u16,
+    /// See [`RequestRecord::is_abort`].
+    is_abort: bool,
     is_resent: bool,
     followed_redirect: bool,
     is_unconfirmed: bool,
@@ -139,6 +141,7 @@ impl Classes {
                 .failed_check
                 .as_ref()
                 .map_or(0, |name| self.checks.intern(name)),
+            is_abort: done.cause == Some(Cause::Status) && record.is_abort(),
             is_resent: done.resent > 0,
             followed_redirect: done.redirects > 0,
             is_unconfirmed: done.unconfirmed,
@@ -269,9 +272,10 @@ impl Classes {
         has_failed_check && load.is_some_and(|load| load.tolerance_index(class.step).is_some())
     }
 
-    /// Whether the experiment allows the failures of this class: an expired session, or a check with a tolerance.
+    /// Whether the experiment allows the failures of this class: an expired session, a check with a tolerance, or a
+    /// transaction that lost a conflict.
     pub(super) fn is_exempt(&self, class: &Class) -> bool {
-        class.session_expired || self.is_tolerated(class)
+        class.session_expired || self.is_tolerated(class) || class.is_abort
     }
 
     /// Adds statuses and causes to `window`, from the number of requests in each class.
@@ -284,6 +288,8 @@ impl Classes {
             window.counts.session_expired += u64::from(class.session_expired) * count;
             if self.is_tolerated(class) {
                 window.counts.tolerated += count;
+            } else if class.is_abort {
+                window.counts.aborted += count;
             }
             if let Some(status) = self.status(class) {
                 window.counts.responses += count;

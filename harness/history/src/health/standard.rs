@@ -1,6 +1,8 @@
 //! What counts as healthy in a lane, which is a load, one of its steps, or its requests to one node.
 //!
-//! Only the experiment file and the *baseline*, the requests before the first fault, decide that.
+//! Only the experiment file and the *baseline*, the requests before the first fault, decide that. The baseline
+//! never excuses more errors in a load than the file allows. It keeps a loose limit, such as one that includes the
+//! faults, from blunting `time_to_recover`, and says how the allowed errors are spread over steps and nodes.
 //!
 //! A *slot* counts the requests of a lane that were sent at about the same time.
 
@@ -8,11 +10,9 @@ use std::time::Duration;
 
 use super::MAX_NOISE_DURATION;
 use super::timeline::Slot;
-use crate::promises::LoadPromises;
+use crate::promises::{DEFAULT_ERROR_BUDGET, LoadPromises};
 use crate::window::Window;
 
-/// The error budget of a lane without routine errors.
-const DEFAULT_BUDGET: f64 = 0.01;
 /// A response is slow if it takes this many times the baseline's p90 latency.
 const SLOW_FACTOR: u32 = 4;
 /// The share of responses that may be slow. It also sets the percentile for [`SLOW_FACTOR`].
@@ -39,7 +39,7 @@ impl Budget {
             strict,
             lenient: lenient.max(strict),
         }
-        .map(|share| share.max(DEFAULT_BUDGET))
+        .map(|share| share.max(DEFAULT_ERROR_BUDGET))
     }
 
     /// Applies `change` to both shares. They are capped at 90 %, so that a lane that serves nothing is always over

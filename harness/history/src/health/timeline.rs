@@ -195,7 +195,8 @@ impl Timeline {
 
     /// What a request shows about the availability of the service; none if it shows nothing.
     /// Also notes its step in `acknowledged_writers` if it is an acknowledged write.
-    fn classify(&mut self, RequestRecord { op, done }: &RequestRecord) -> Option<Request> {
+    fn classify(&mut self, record: &RequestRecord) -> Option<Request> {
+        let RequestRecord { op, done } = record;
         let is_unsent = done.timing.sent.is_none() && done.cause == Some(Cause::Stopped);
         if done.elsewhere || done.session_expired || is_unsent || done.cause == Some(Cause::Undecided) {
             return None;
@@ -211,10 +212,8 @@ impl Timeline {
             done.unconfirmed && self.acknowledged_writers.contains(&(op.load, op.step));
         // An unconfirmed success has either an error status or a redirect.
         let is_redirect = done.status.is_some_and(|status| !status.is_error());
-        // SQLSTATE class 40: the database has rolled back a transaction that conflicted with another.
-        let is_abort = op.input.is_some() && matches!(done.code.as_deref(), Some("40001" | "40P01"));
 
-        let fate = if done.observed.is_some() || done.too_slow || done.is_deterministic || is_abort {
+        let fate = if done.observed.is_some() || done.too_slow || done.is_deterministic || record.is_abort() {
             // These may count as failed requests, but the service did process them.
             Fate::Served
         } else if lacks_acknowledgement && is_redirect {

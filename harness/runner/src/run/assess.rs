@@ -239,8 +239,7 @@ struct Measured<'a> {
 impl Measured<'_> {
     fn expectations(&self) -> Vec<ExpectationLine> {
         let mut lines = self.evaluator.judge(self.experiment, self.plan);
-        // `stop.index` is valid for `lines` too. Only defaults are ever left out, and an experiment with defaults has
-        // no expectation that can stop a trial.
+        // `stop.index` is valid for `lines` too. Only defaults are ever left out, and they come last.
         if let Some(stop) = &self.stop
             && let Some(line) = lines.get_mut(stop.expectation_index)
             && self.evaluator.validity.is_valid()

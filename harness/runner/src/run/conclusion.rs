@@ -120,6 +120,11 @@ pub(super) fn assemble(
     let warnings = run_warnings(&results);
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
     let mut claims = Vec::new();
+    let own = experiment
+        .expectations
+        .iter()
+        .filter(|expectation| !expectation.is_default);
+    let own_count = own.count();
 
     for judgement in &results.judgements {
         let trial = judgement.report.number;
@@ -128,7 +133,9 @@ pub(super) fn assemble(
             ..claim.clone()
         }));
         for (index, judged) in judgement.expectations.iter().enumerate() {
-            match expectations.get_mut(index) {
+            // Trials may leave out different defaults, so only the file's own expectations keep their index.
+            let mut candidates = expectations.iter_mut().skip(index.min(own_count));
+            match candidates.find(|line| (&line.text, &line.when) == (&judged.text, &judged.when)) {
                 Some(line) => keep_worse_result(line, judged),
                 None => expectations.push(judged.clone()),
             }

@@ -39,21 +39,25 @@ pub(super) fn measure_window(plan: &Plan) -> Window {
 }
 
 impl Evaluator<'_> {
-    /// Every expectation of the experiment. The defaults do not apply if the faults leave no request outside them.
+    /// Every expectation of the experiment. A default does not apply to a load without a request outside the faults.
     pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<ExpectationLine> {
-        let applies = |expectation: &&Expectation| {
-            !expectation.is_default || self.window(&expectation.when, plan).counts.offered > 0
+        let judge = |expectation: &Expectation| {
+            let window = self.selected_requests(expectation, plan);
+            (!expectation.is_default || window.counts.offered > 0).then(|| {
+                let line = self.judge_in(&window, expectation, plan);
+                self.allow_for_steps(line, expectation, experiment, plan)
+            })
         };
-        let expectations = experiment.expectations.iter().filter(applies);
-        let judge = |expectation| {
-            self.allow_for_steps(self.judge_one(expectation, plan), expectation, experiment, plan)
-        };
-        expectations.map(judge).collect()
+        experiment.expectations.iter().filter_map(judge).collect()
     }
 
     /// Judges one expectation.
     pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
-        let window = &self.selected_requests(expectation, plan);
+        self.judge_in(&self.selected_requests(expectation, plan), expectation, plan)
+    }
+
+    /// Judges an expectation whose requests are in `window`.
+    fn judge_in(&self, window: &WindowSummary, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
         Case {
             trial: self,
             expectation,
@@ -252,11 +256,13 @@ impl Evaluator<'_> {
     }
 }
 
-/// For a default expectation, removes two kinds of failure from the requests sent: expired sessions, which a correct
-/// service has too, and failed checks under `tolerate`, which have their own limit.
+/// For a default expectation, removes from the requests sent the failures that a correct service has too: expired
+/// sessions, transactions that lost a conflict, and failed checks under `tolerate`, which have their own limit.
 const fn without_exempt(expectation: &Expectation, mut window: WindowSummary) -> WindowSummary {
     if expectation.is_default {
-        window.counts.sent -= window.counts.session_expired + window.counts.tolerated;
+        let counts = &mut window.counts;
+        let exempt = counts.session_expired + counts.aborted + counts.tolerated;
+        counts.sent = counts.sent.saturating_sub(exempt);
     }
     window
 }

@@ -10,10 +10,7 @@ use std::collections::BTreeSet;
 use tally_output::Exit;
 use tally_reports::{Claim, ClaimState, Reason, RunReport};
 
-use self::faults::{
-    describe_error_budget, describe_failover, describe_faults, describe_split_brain,
-    describe_unrecovered_fault,
-};
+use self::faults::{describe_failover, describe_faults, describe_split_brain, describe_unrecovered_fault};
 use self::figures::sum;
 use self::requests::{describe_latency, describe_redirects, describe_requests, failed_endpoints};
 use super::assess::Judgement;
@@ -34,7 +31,6 @@ pub(super) fn sentence(exit: Exit, trials: &[Judgement], problem: Option<&str>) 
         describe_redirects(trials),
         describe_faults(trials),
         describe_unrecovered_fault(exit, trials),
-        describe_error_budget(trials),
         describe_failover(trials),
         describe_split_brain(trials),
         describe_latency(trials),

@@ -178,6 +178,10 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
     let faults = plan.faults.iter().map(|fault| FaultRecord {
         effective: seen(fault.start),
         healed: seen(fault.end),
+        aftermath: tally_history::Aftermath {
+            deadline: Some(fault.end + tally_base::nanos(plan.default_deadline())),
+            ..Default::default()
+        },
         ..FaultRecord::planned(
             &fault.name,
             "kill",
@@ -327,9 +331,11 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     let tolerated = design.check.is_some_and(|check| check.contains("429")) && behaviour.status == 429;
     let is_redirect = behaviour.status < 400;
     let successes = truth.successes + if tolerated || is_redirect { truth.errors } else { 0 };
-    let missed_rate = design
-        .success
-        .is_some_and(|percent| successes * 100 < percent * truth.requests);
+    // The default leaves out the fault and the time after it, so with one, only some errors count against it.
+    let percent = design.success.or((!design.has_fault).then_some(99));
+    let missed_rate = percent.is_some_and(|percent| successes * 100 < percent * truth.requests);
+    // With two loads, each is held to the rate.
+    let may_miss_default = (percent.is_none() || design.is_register) && successes < truth.requests;
     // A redirect is no error status, so all checks apply to it; to an error, only those about the status do.
     let failed_check = truth.errors > 0
         && design
@@ -338,7 +344,11 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     let was_late = design.read_your_writes && behaviour.is_eventual && !design.is_register;
 
     if exit == Exit::Fail {
-        prop_assert!(missed_rate || failed_check || was_late, "{}", context);
+        prop_assert!(
+            missed_rate || may_miss_default || failed_check || was_late,
+            "{}",
+            context
+        );
     }
     if missed_rate || truth.acknowledged == 0 {
         prop_assert_ne!(exit, Exit::Pass, "{}", context);
@@ -358,7 +368,15 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
             .checkers
             .iter()
             .any(|result| result.checker == "availability");
-    if is_flawless && !is_too_short && !is_untested && !missed_rate && !failed_check && !was_late {
+    let has_missed_default = may_miss_default && exit == Exit::Fail;
+    if is_flawless
+        && !has_missed_default
+        && !is_too_short
+        && !is_untested
+        && !missed_rate
+        && !failed_check
+        && !was_late
+    {
         prop_assert_eq!(exit, Exit::Pass, "{}", context);
     }
 

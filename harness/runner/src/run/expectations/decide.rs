@@ -99,9 +99,11 @@ impl Case<'_> {
 
         let mut line = decide_within(unexcused_spans);
         match line.held {
-            // A pass also needs evidence that the service was healthy at the end of the window.
+            // A pass also needs evidence that the service was healthy at the end of the window. A default leaves
+            // that to the availability checker, which also has the requests after the load.
             Some(true)
-                if is_end_unexcused
+                if self.expectation.is_default
+                    || is_end_unexcused
                     || (has_recovered && decide_within(vec![final_span]).held == Some(true)) =>
             {
                 line.shown += " (without the time allowed for recovery)";
@@ -448,6 +450,15 @@ impl Case<'_> {
             format!(
                 "{shown} (default expectation, without {} expired sessions; see `relogin`)",
                 counts.session_expired
+            )
+        } else if expectation.is_default && counts.aborted > 0 {
+            format!(
+                "{shown} (default expectation, without {} aborted transactions)",
+                counts.aborted
+            )
+        } else if expectation.is_default && held == Some(false) {
+            format!(
+                "{shown} (default expectation; expect a `success_rate` of this load to allow more errors)"
             )
         } else if expectation.is_default {
             format!("{shown} (default expectation)")

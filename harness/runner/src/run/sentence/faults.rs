@@ -117,16 +117,6 @@ pub(super) fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Op
     })
 }
 
-/// States the error rate that still counted as recovered, if it was derived from errors before the first fault.
-pub(super) fn describe_error_budget(trials: &[Judgement]) -> Option<String> {
-    let budgets = trials.iter().flat_map(|trial| trial.check.error_budgets.values());
-    // Budgets are in millionths of the requests.
-    let percent = f64::from(*budgets.max()?) / 1e4;
-    Some(format!(
-        "Requests failed before the first fault too, so up to {percent:.1} % of errors counted as recovered."
-    ))
-}
-
 /// The slowest change of leader.
 pub(super) fn describe_failover(trials: &[Judgement]) -> Option<String> {
     let valid = trials.iter().filter(|trial| trial.report.validity().is_valid());

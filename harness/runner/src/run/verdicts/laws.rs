@@ -7,6 +7,7 @@
 //! failure. Times are in milliseconds.
 
 mod case;
+mod errors;
 mod overlap;
 mod overtime;
 mod record;
@@ -125,7 +126,7 @@ const FOR_BROKEN: &[Law] = &[
             case.troubles = half_failing_after(&fault);
             case.end = fault.end + random.random_range(1_000..5_000);
             case.faults = vec![fault];
-            (case.expects, case.routine_errors) = (Expects::Latency, 0.0);
+            (case.expects, case.routine_errors, case.allows_errors) = (Expects::Latency, 0.0, false);
             (case.arrivals, case.rate) = (Arrivals::Constant, pick(random, &[2, 3, 5]));
         },
         forbids: |before, after| before == Exit::Fail && after != Exit::Fail,
@@ -229,7 +230,7 @@ const FOR_CORRECT: &[Law] = &[
         forbids: accuses,
     },
     Law {
-        name: "bursts of errors that precede the faults never accuse",
+        name: "bursts of errors that the file allows never accuse",
         change: |case, random| {
             let Some(first) = case
                 .faults
@@ -242,6 +243,7 @@ const FOR_CORRECT: &[Law] = &[
             if case.arrivals == Arrivals::Poisson {
                 case.arrivals = Arrivals::Constant;
             }
+            case.allows_errors = true;
             let starts = (first.start - 1_500..case.end).step_by(random.random_range(8_000..15_000));
             case.troubles
                 .extend(starts.map(|start| Trouble::total(start..start + 600, Symptom::Status(503))));
@@ -395,6 +397,7 @@ fn plain(expects: Expects, arrivals: Arrivals, troubles: Vec<Trouble>) -> Case {
         faults: Vec::from_iter(Some(6_000..7_000)),
         troubles,
         routine_errors: 0.0,
+        allows_errors: false,
         ..Case::draw(0)
     }
 }
@@ -498,10 +501,11 @@ fn a_stored_run_gets_no_doubt_that_it_had_no_chance_to_settle() {
 fn denied_requests_get_advice_that_presumes_no_credentials() {
     let refusals = Trouble::total(7_000..FOREVER, Symptom::Status(401));
     let judged = plain(Expects::Nothing, Arrivals::Constant, vec![refusals]).judge();
-    let claim = worst(&judged.claims).unwrap();
+    let mut remedies = judged.claims.iter().map(|claim| &claim.remedy);
     assert!(
-        claim.remedy.contains("if the load sends credentials"),
-        "{claim:?}"
+        remedies.any(|remedy| remedy.contains("if the load sends credentials")),
+        "{:?}",
+        judged.claims
     );
 }
 
@@ -603,10 +607,9 @@ fn a_short_load_decides_whether_the_service_recovers_late_half_or_never() {
     }
 }
 
-/// Without a stated budget, the requests before the fault have to show that such errors are not routine.
 #[test]
-fn half_of_a_slow_load_failing_is_proven_if_enough_requests_preceded_the_fault() {
-    for (fault, exit) in [(30_000..31_000, Exit::Fail), (4_000..5_000, Exit::Inconclusive)] {
+fn half_of_a_slow_load_failing_is_proven_however_few_requests_preceded_the_fault() {
+    for fault in [30_000..31_000, 4_000..5_000] {
         for seed in 0..4 {
             let case = Case {
                 seed,
@@ -615,7 +618,7 @@ fn half_of_a_slow_load_failing_is_proven_if_enough_requests_preceded_the_fault()
                 faults: vec![fault.clone()],
                 ..plain(Expects::Nothing, Arrivals::Constant, half_failing_after(&fault))
             };
-            assert_eq!(case.judge().exit(), exit, "{case:?}");
+            assert_eq!(case.judge().exit(), Exit::Fail, "{case:?}");
         }
     }
 }

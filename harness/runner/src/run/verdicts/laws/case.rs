@@ -98,6 +98,8 @@ pub(super) struct Case {
     pub(super) troubles: Vec<Trouble>,
     /// The share of requests that fail at any time.
     pub(super) routine_errors: f64,
+    /// Whether the file allows a fifth of the requests to fail outside the faults.
+    pub(super) allows_errors: bool,
     /// Whether a second load is always served.
     pub(super) has_healthy_load: bool,
     /// Whether the file lets most requests of that load fail.
@@ -143,6 +145,7 @@ impl Case {
             have_faults_struck: true,
             troubles: Vec::new(),
             routine_errors: 0.0,
+            allows_errors: false,
             has_healthy_load: false,
             has_loose_budget: false,
             has_failing_reads: false,
@@ -152,9 +155,10 @@ impl Case {
             frozen: 0..0,
             is_broken: random.random_bool(0.5),
         };
-        // With an expectation on errors, chance would decide whether they break it.
+        // With a limit near their share, chance would decide whether they break it.
         if matches!(expects, Recovery | Nothing) {
             case.routine_errors = pick(random, &[0.0, 0.0, 0.0045, 0.045]);
+            case.allows_errors = case.routine_errors > 0.0;
         }
         if expects != Check && random.random_bool(0.3) {
             let cold_start = pick(random, &[Symptom::Slow, Symptom::Status(503)]);

@@ -43,6 +43,9 @@ impl Case {
             Expects::Check => "check = 'status == 200'\n[[expect]]\nthat = 'offered > 0'\n",
             Expects::Nothing => "[[expect]]\nthat = 'offered > 0'\n",
         };
+        if self.allows_errors {
+            text += "[[expect]]\nthat = 'success_rate >= 80%'\nwhen = 'steady'\nload = 'work'\n";
+        }
         if self.has_healthy_load {
             text += "[[load]]\nname = 'other'\nrequest = 'GET /other'\nrate = '10/s'\n";
         }
