@@ -62,7 +62,8 @@ pub(crate) async fn deploy(
     let (registry, name) = authorized_registry(&app, &headers, name)?;
     let variables = variables_from_headers(&headers)?;
 
-    let _upload_permit = app.handle.inner.upload_permits.acquire().await;
+    let _upload_permit =
+        input::await_turn(&app.handle.inner.limits, &app.handle.inner.upload_permits).await?;
     let module = input::read_body(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
     // Checked only after the upload, because a client that is still sending would miss the reason.
     if app.handle.is_synthetic(&name) {

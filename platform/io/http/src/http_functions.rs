@@ -83,7 +83,7 @@ async fn submit_request(
     let _permit = if is_small {
         None
     } else {
-        Some(handle.inner.large_request_permits.acquire().await)
+        Some(input::await_turn(&handle.inner.limits, &handle.inner.large_request_permits).await?)
     };
     let body = input::read_body(&handle.inner.limits, MAX_BODY_BYTES, &head.headers, body).await?;
 

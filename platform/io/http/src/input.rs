@@ -10,6 +10,7 @@ use serde::Deserialize;
 use tally_expression::parse_report_form;
 use tally_model::function::FORBIDDEN_CHARACTERS;
 use tally_model::{Diagnostic, Limits, RequestId, Span};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::problem::ApiError;
 
@@ -45,6 +46,19 @@ pub(crate) async fn read_expression(
             .map_err(|diagnostic| diagnostic_error(text, diagnostic)),
         Form::Text => Ok(text.into()),
     }
+}
+
+/// Waits for one of the few `permits` to read a large body. Stalled clients time out only in turns, so the wait has a limit
+/// of its own. It is a little longer than theirs, so that the client behind them gets the permit that one of them loses.
+pub(crate) async fn await_turn<'a>(
+    limits: &Limits,
+    permits: &'a Semaphore,
+) -> Result<SemaphorePermit<'a>, ApiError> {
+    let permit = tokio::time::timeout(limits.body_timeout.mul_f64(1.25), permits.acquire()).await;
+    permit
+        .ok()
+        .and_then(Result::ok)
+        .ok_or_else(|| ApiError::unavailable("too many large bodies are being uploaded").closing_connection())
 }
 
 /// Reads a body of at most `max_bytes` bytes.
