@@ -16,6 +16,9 @@ from typing import Any
 FIRST_KEY, END_KEY = b"tally/", b"tally0"
 # etcd 3.4 counts all remaining keys for each page, so small pages would be slow.
 PAGE_KEYS = 1000
+# A page is limited by count alone, and the JSON gateway holds several copies of it. Values are read in smaller ranges, as
+# they have up to 1.5 MiB.
+VALUE_KEYS = 16
 # Below etcd's default limits of 128 operations and 1.5 MiB.
 TRANSACTION_KEYS, TRANSACTION_BYTES = 100, 1 << 20
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -30,15 +33,23 @@ def call(url: str, method: str, request: dict[str, Any]) -> Any:
         sys.exit(f"error: `{method}` at {url} failed: {error}")
 
 
+def key_range(start: bytes, end: bytes) -> dict[str, Any]:
+    return {"key": base64.b64encode(start).decode(), "range_end": base64.b64encode(end).decode()}
+
+
 def entries(url: str) -> Iterator[dict[str, str]]:
     """The platform's keys, without those that end with a process's lease."""
-    start, end = FIRST_KEY, base64.b64encode(END_KEY).decode()
+    start = FIRST_KEY
     while True:
-        page = call(url, "range", {"key": base64.b64encode(start).decode(), "range_end": end, "limit": PAGE_KEYS})
-        yield from (entry for entry in page.get("kvs", []) if "lease" not in entry)
+        page = call(url, "range", key_range(start, END_KEY) | {"limit": PAGE_KEYS, "keys_only": True})
+        keys = [base64.b64decode(entry["key"]) for entry in page.get("kvs", [])]
+        for index in range(0, len(keys), VALUE_KEYS):
+            group = keys[index : index + VALUE_KEYS]
+            values = call(url, "range", key_range(group[0], group[-1] + b"\0"))
+            yield from (entry for entry in values.get("kvs", []) if "lease" not in entry)
         if not page.get("more"):
             return
-        start = base64.b64decode(page["kvs"][-1]["key"]) + b"\0"
+        start = keys[-1] + b"\0"
 
 
 def digest(entry: dict[str, str]) -> tuple[str, bytes]:
