@@ -150,6 +150,11 @@ impl Output {
         }
     }
 
+    /// Like [`Self::line`], for a line with somebody else's text, whose colour sequences are escaped too.
+    pub fn text(&self, text: &str) {
+        self.line(&sanitize(text, false));
+    }
+
     /// Prints the result as JSON, with every error reported so far; does nothing without `--json`. Call it once per process.
     pub fn document(&self, value: &impl Serialize) {
         if !self.json {

@@ -224,7 +224,7 @@ fn print_answer(document: &Value, args: &Calc, output: &Output) -> Exit {
         }
     };
 
-    output.line(answer.value.as_deref().unwrap_or(&answer.outcome));
+    output.text(answer.value.as_deref().unwrap_or(&answer.outcome));
     if let Some(detail) = answer.error.and_then(|error| error.message) {
         output.note(&detail);
     }
@@ -274,7 +274,7 @@ fn print_trace(tasks: &[CertifiedTask], output: &Output) {
                 )
             });
 
-        output.line(&format!(
+        output.text(&format!(
             "  task {index}  {} = {outcome:<12} {set:<8} queue {:.2} ms, compute and vote {:.2} ms, {votes}",
             describe_job(&task.job),
             millis_between(task.ready, task.dispatched),

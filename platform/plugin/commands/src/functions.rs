@@ -156,7 +156,7 @@ fn print_log(entries: &[LogEntry], output: &Output) {
     for entry in entries {
         let time = utc_time(entry.at.as_nanos());
         for line in entry.text.lines() {
-            output.line(&format!("{time}  {:.8}  {line}", entry.request.to_string()));
+            output.text(&format!("{time}  {:.8}  {line}", entry.request.to_string()));
         }
     }
     if entries.is_empty() {

@@ -59,13 +59,13 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
         Err(Flaw::Invalid(reason)) => ("refused", reason, Exit::Fail),
         Err(Flaw::Unknown(reason)) => ("cannot tell", reason, Exit::Inconclusive),
     };
-    output.line(&format!("{verdict}: {reason}"));
+    output.text(&format!("{verdict}: {reason}"));
     if exit == Exit::Pass {
         for (name, version) in answer.versions() {
-            output.line(&format!("  {name}@{version}"));
+            output.text(&format!("  {name}@{version}"));
         }
         let certificates = answer.tasks.len();
-        output.line(&format!(
+        output.text(&format!(
             "  {certificates} certificate(s) of cluster {}",
             keys.cluster
         ));
