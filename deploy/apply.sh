@@ -7,6 +7,7 @@
 # With --stopped the control plane has no pods: `tally` starts it once it has written the experiment's configuration.
 #
 # It applies nothing if one of the objects exists and is not Tally's, or if the roles would move to another, empty etcd.
+# A platform that may hold functions and answers keeps its name and its settings, by which they are stored.
 #
 # Other flags go to `kubectl apply`. Autoscalers are written as autoscaling/v2; to a server from before 1.23 they go as v2beta2,
 # which has the same fields. $TALLY_RENAME is an extra sed expression for the rendered manifests; deploy/eks/check.sh uses it.
@@ -37,8 +38,28 @@ if [[ " $* " != *" --dry-run="[cs]* ]]; then
   installed=$(kubectl --context "$context" --namespace tally-store get statefulset "$other" --ignore-not-found --output name)
   if [ -n "$installed" ] && [ -z "${TALLY_UPGRADING:-}" ]; then
     echo "error: nothing was applied, because the answers and functions are in $installed, which this overlay does not use:" \
-      "$remedy, or delete them with \`tally down\`" >&2
+      "$remedy, or delete them with \`tally down --delete-data\`" >&2
     exit 5
+  fi
+
+  if grep -q 111122223333 <<<"$manifests"; then
+    echo "error: nothing was applied, because $overlay still names the example account 111122223333:" \
+      "fill in yours as deploy/eks/README.md says, and give \`tally\` that copy in TALLY_DEPLOY_DIR" >&2
+    exit 5
+  fi
+
+  # A gateway that starts under another name deletes the data of this one, so the ConfigMaps with the name are left out.
+  disposable=$(kubectl --context "$context" get namespace tally-workers --ignore-not-found --output 'jsonpath={.metadata.annotations.tally\.dev/disposable}')
+  name=$(kubectl --context "$context" --namespace tally-system get configmap tally-config --ignore-not-found --output 'jsonpath={.data.cluster}')
+  if [ "$disposable" != on ] && [ -n "$name" ] && ! grep -qF "$name" <<<"$manifests"; then
+    echo "the platform keeps its name and its settings; \`tally up\` changes the settings" >&2
+    manifests=$(awk '
+      function flush() { if (!(is_map && is_config)) printf "---\n%s", object; object = ""; is_map = is_config = 0 }
+      $0 == "---" { flush(); next }
+      $0 == "kind: ConfigMap" { is_map = 1 }
+      $0 == "  name: tally-config" { is_config = 1 }
+      { object = object $0 "\n" }
+      END { flush() }' <<<"$manifests")
   fi
 fi
 kubectl --context "$context" apply --filename - "$@" <<<"$manifests"

@@ -18,7 +18,7 @@ kubectl kustomize "$overlay" | grep -x '  serviceName: etcd-cluster' >/dev/null 
 kube store get statefulsets --selector "$ours" --output name | grep -x statefulset.apps/etcd >/dev/null ||
   die "$context has no platform with one member of etcd"
 
-# The platform's name selects its keys, and applying the overlay would reset it.
+# The overlay has settings of its own, which need not fit the data.
 settings=$(kube system get configmap tally-config --output 'jsonpath={.data}')
 restore_settings() {
   for space in system workers; do kube "$space" patch configmap tally-config --type merge --patch "{\"data\": $settings}" >/dev/null; done

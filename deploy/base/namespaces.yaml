@@ -16,6 +16,9 @@ apiVersion: v1
 kind: Namespace
 metadata:
   name: tally-workers
+  # Whoever applies these manifests may want the platform's data. `tally` turns this on for a platform that only its trials have
+  # used, and runs trials on no other.
+  annotations: {tally.dev/disposable: "off"}
   labels: {app.kubernetes.io/part-of: tally, tally.dev/namespace: workers, pod-security.kubernetes.io/enforce: restricted, pod-security.kubernetes.io/warn: restricted}
 ---
 apiVersion: v1

@@ -30,6 +30,7 @@ REPEATS = 7
 LOAD_ROUNDS = 15
 LOAD_SECONDS = 1
 PLAIN_PATH = "/v1/functions/score"
+TOKEN = os.urandom(16).hex()
 IDLE_SECONDS = 10
 FUNCTION_COUNTS = (1, 500, 1000)
 LIMIT = "5000000"
@@ -82,7 +83,7 @@ class Costs(NamedTuple):
 
 def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None) -> None:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-        connection.request(method, f"/v1/functions/{name}", body)
+        connection.request(method, f"/v1/functions/{name}", body, {"Authorization": f"Bearer {TOKEN}"} if method == "PUT" else {})
         response = connection.getresponse()
         result = response.read()
         if response.status != 200 or expected not in (None, result):
@@ -175,7 +176,7 @@ def warm(port: int, folder: str) -> tuple[float, float]:
 def platform(tally: Path, protocol: str, may_scale: bool = False) -> Iterator[tuple[int, str]]:
     """One set for each layer, as each peer has one process; or the shared pool of a plain `tally up`."""
     with tempfile.TemporaryDirectory() as folder:
-        run = partial(subprocess.check_output, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder})
+        run = partial(subprocess.check_output, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder, "TALLY_DEPLOY_TOKEN": TOKEN})
         url = run([tally, "-q", "up", *([] if may_scale else ["steady"]), "--protocol", protocol])
         try:
             yield int(os.fsdecode(url).split(":")[-1]), folder

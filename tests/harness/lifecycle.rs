@@ -57,7 +57,7 @@ fn a_platform_that_starts_too_slowly_exits_with_6() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     sandbox.tally(&["up", "--wait", "0"]).expect(6);
-    sandbox.tally(&["down"]).expect(0);
+    sandbox.tally(&["down", "--delete-data"]).expect(0);
     sandbox.is_deserted();
     assert!(sandbox.files("state").is_empty());
 }
@@ -70,14 +70,14 @@ fn down_stops_only_its_own_platform() {
     let (sandbox, other) = (Sandbox::new(), Sandbox::new());
     sandbox.tally(&["up", "--protocol", "none"]).expect(0);
     other.tally(&["up", "--wait", "0"]).expect(6);
-    other.tally(&["down"]).expect(0);
+    other.tally(&["down", "--delete-data"]).expect(0);
     assert!(other.files("state").is_empty(), "{:?}", other.files("state"));
 
     let mut files = sandbox.files("state").into_iter();
     let file = files.find(|path| path.ends_with("platform.json")).unwrap();
     let known = std::fs::read(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
-    let refused = sandbox.tally(&["down"]).expect(7);
+    let refused = sandbox.tally(&["down", "--delete-data"]).expect(7);
     assert!(refused.err.contains("may still use"), "{}", refused.err);
     std::fs::write(&file, known).unwrap();
     assert_eq!(sandbox.tally(&["calc", "1+2"]).expect(0).out, "3\n");
@@ -177,7 +177,13 @@ fn a_platform_lives_from_up_to_down() {
     );
     assert!(is_left_alone(), "by a dry run: {:?}", sandbox.members());
     let state = std::fs::read_to_string(sandbox.path("state/platform.json")).unwrap();
-    assert!(sandbox.tally(&["down"]).expect(0).err.contains("deleted"));
+    assert!(
+        sandbox
+            .tally(&["down", "--delete-data"])
+            .expect(0)
+            .err
+            .contains("deleted")
+    );
     sandbox.is_deserted();
     assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
     assert!(sandbox.tally(&["status"]).expect(0).out.contains("nothing runs"));
@@ -186,7 +192,7 @@ fn a_platform_lives_from_up_to_down() {
     // A crash leaves the state file behind. The first advice then keeps the data.
     sandbox.write("state/platform.json", &state);
     let advice = sandbox.tally(&["status"]).err;
-    let (first, _) = advice.split_once("`tally down` deletes").unwrap();
+    let (first, _) = advice.split_once("`tally down --delete-data` deletes").unwrap();
     assert!(first.contains("`tally up`"), "{advice}");
     std::fs::remove_file(sandbox.path("state/platform.json")).unwrap();
 }

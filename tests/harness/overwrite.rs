@@ -94,7 +94,7 @@ fn the_platform_neither_uses_nor_removes_a_data_folder_of_the_user() {
     std::fs::create_dir_all(sandbox.path("state/data")).unwrap();
     sandbox.write("state/data/notes.html", MINE);
 
-    sandbox.tally(&["down"]).expect(0);
+    sandbox.tally(&["down", "--delete-data"]).expect(0);
     says(&sandbox.tally(&["up"]).expect(5), "did not write");
     assert_eq!(
         sandbox.files("state/data"),

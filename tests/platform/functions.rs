@@ -43,7 +43,7 @@ fn a_name_that_is_synthetic_and_deployed_is_refused() {
     let _turn = turn();
     let sandbox = up(&["--protocol", "none"]);
     deploy(&sandbox, "h", "", ECHO);
-    sandbox.tally(&["down", "--keep-data"]).expect(0);
+    sandbox.tally(&["down"]).expect(0);
     let text = "version = 1\nname = 'clash'\nphases.measure = '1s'\n\
         [platform]\nprotocol = 'none'\nfunctions = { g.mean = '1ms', h.mean = '1ms' }\n\
         [[load]]\nname = 'calls'\nrate = '10/s'\nexpr = ['g(1)+h(1)']\n";
@@ -99,10 +99,14 @@ fn a_function_lives_from_deployment_to_removal() {
     let elsewhere = Sandbox::new();
     let flag = format!("--gateway={}", state(&sandbox).http);
     elsewhere.tally(&["functions"]).expect(6);
-    elsewhere
-        .tally(&["deploy", "g", sandbox.path("f.wasm").to_str().unwrap(), &flag])
-        .expect(0);
-    elsewhere.tally(&["functions", "--remove", "f", &flag]).expect(0);
+    // Only the owner's state directory has the token.
+    let module = sandbox.path("f.wasm");
+    let deploy_g = ["deploy", "g", module.to_str().unwrap(), &flag];
+    assert!(elsewhere.tally(&deploy_g).expect(2).err.contains("token"));
+    elsewhere.tally(&["functions", "--remove", "f", &flag]).expect(2);
+    elsewhere.tally(&["functions", &flag]).expect(0);
+    sandbox.tally(&deploy_g).expect(0);
+    sandbox.tally(&["functions", "--remove", "f", &flag]).expect(0);
     let listed = sandbox.tally(&["functions"]).expect(0).out;
     assert!(
         listed.starts_with("g ") && listed.lines().count() == 1,
@@ -123,8 +127,8 @@ fn a_function_goes_back_a_version_and_outlives_a_stop() {
     deploy(&sandbox, "my-fn", "2", WRITE_ONE_BYTE);
     assert_eq!(answer(), "8\n");
 
-    for _ in 0..2 {
-        sandbox.tally(&["down", "--keep-data"]).expect(0);
+    for down in [&["down"][..], &["down", "--keep-data"], &["down"]] {
+        sandbox.tally(down).expect(0);
         assert!(sandbox.members().is_empty());
     }
     sandbox
@@ -134,9 +138,27 @@ fn a_function_goes_back_a_version_and_outlives_a_stop() {
     roll_back().expect(0);
     assert_eq!(answer(), "9\n");
 
-    sandbox.tally(&["down", "--keep-data"]).expect(0);
     sandbox.tally(&["down"]).expect(0);
+    sandbox.tally(&["down", "--delete-data"]).expect(0);
     assert!(!sandbox.path("state/data").exists());
+}
+
+#[test]
+fn what_a_function_writes_does_not_style_the_terminal() {
+    let _turn = turn();
+    let sandbox = up(&["--protocol", "none"]);
+    let write = "(call $write (i32.const 1) (i32.const 6)) (call $write (i32.const 2) (i32.const 6))";
+    deploy(&sandbox, "f", "a\\1b[8mb", write);
+    for command in [["calc", "--trace", "f()"], ["functions", "--log", "f"]] {
+        let shown = sandbox
+            .tally(&[&command[..], &["--color", "always"]].concat())
+            .expect(0)
+            .out;
+        assert!(
+            shown.contains("a\\u{1b}[8mb") && !shown.contains("\u{1b}[8m"),
+            "{shown}"
+        );
+    }
 }
 
 #[test]
@@ -254,10 +276,11 @@ fn requests_keep_their_version_through_replacements_and_faults() {
             })
             .collect();
         let next = guest(&(round + 1).to_string(), WRITE_ONE_BYTE);
+        let token = state(&sandbox).deploy_token.unwrap();
         let mut client = Client::new(state(&sandbox).http, Duration::from_mins(1));
         assert_eq!(
             client
-                .change_function("PUT", "/v1/functions/f", None, &next)
+                .change_function("PUT", "/v1/functions/f", Some(token.expose()), &next)
                 .unwrap()
                 .status,
             200

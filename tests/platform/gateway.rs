@@ -116,7 +116,7 @@ fn a_dead_platform_resumes_only_with_the_same_settings() {
         for reported in [
             "that was made with protocol none, suite modern;",
             "`tally up --protocol none --suite modern` brings it back",
-            "`tally down` removes it",
+            "`tally down --delete-data` removes it",
             "TALLY_STATE_DIR",
         ] {
             assert!(
@@ -137,7 +137,7 @@ fn a_dead_platform_resumes_only_with_the_same_settings() {
     while let Some(member) = sandbox.members().first() {
         send(member.process, Signal::KILL);
     }
-    sandbox.tally(&["down"]).expect(0);
+    sandbox.tally(&["down", "--delete-data"]).expect(0);
     assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
     sandbox
         .tally(&["up", "--protocol", "none", "--suite", "report", "--wait", "100"])

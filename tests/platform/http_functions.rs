@@ -104,7 +104,7 @@ fn time_and_randomness_differ_between_requests_but_not_between_retries() {
     );
 
     let keyed = throw("Idempotency-Key: k\r\nTraceparent: 1\r\n");
-    sandbox.tally(&["down", "--keep-data"]).expect(0);
+    sandbox.tally(&["down"]).expect(0);
     sandbox.tally(&["up", "--wait", "100"]).expect(0);
     assert_eq!(throw("Idempotency-Key: k\r\nTraceparent: 2\r\n"), keyed);
     assert_ne!(throw("Idempotency-Key: k\r\nCookie: user=bob\r\n"), keyed);

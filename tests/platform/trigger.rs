@@ -52,6 +52,7 @@ fn up(sandbox: &Sandbox) -> (Child, State) {
         supervisor: announced.grpc,
         process: child.id(),
         data: config.data,
+        deploy_token: None,
     };
     sandbox.write("state/platform.json", &serde_json::to_string(&state).unwrap());
     (child, state)

@@ -1,4 +1,4 @@
-# A new pod would have an empty volume, so newer manifests leave etcd's pod as it is. They take effect after `tally down`.
+# A new pod would have an empty volume, so newer manifests leave etcd's pod as it is. They take effect after `tally down --delete-data`.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base, queue.yaml]
-patches: [{path: gateway-port.yaml}, {path: etcd-update.yaml}, {path: keep-data.yaml}]
+patches: [{path: gateway-port.yaml}, {path: etcd-update.yaml}]
 generatorOptions:
   disableNameSuffixHash: true
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: config}

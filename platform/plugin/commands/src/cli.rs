@@ -33,7 +33,7 @@ enum Command {
     Calc(Calc),
     /// Deploy a WASI command as a function, or replace it.
     ///
-    /// Requests that were accepted before keep their version. If the gateway has a token, set TALLY_DEPLOY_TOKEN.
+    /// Requests that were accepted before keep their version. For a gateway that your `tally up` did not start, set TALLY_DEPLOY_TOKEN.
     Deploy(Deploy),
     /// List deployed functions; show a log, roll back or remove one.
     Functions(Functions),
@@ -75,7 +75,7 @@ impl CommandPlugin for PlatformCommands {
             .help("Write the platform's Kubernetes manifests and scripts to DIR instead, to adapt them for EKS or another cluster");
         let down = Down::augment_args(clap::Command::new("down"))
             .about("Stop the platform, and remove or restore what dead runs left")
-            .long_about("Stop the platform that `up` started and remove what dead runs left in Docker, or restore the workload of a killed run");
+            .long_about("Stop the platform that `up` started, keep its data, and remove what dead runs left here and in Docker, or restore the workload of a killed run");
         let serve = Serve::augment_args(clap::Command::new("serve"))
             .about("Run a role of the platform or a helper process (started by other commands, not by hand)")
             .hide(true);

@@ -31,7 +31,7 @@ fn check_leftovers() -> Finding {
         state: if orphans == 0 { State::Ok } else { State::Limited },
         found: orphans.to_string(),
         needed_for: "a quiet machine",
-        fix: "tally status --leaks names them; tally down --keep-data stops a platform that `up` started",
+        fix: "tally status --leaks names them; tally down stops a platform that `up` started, and the programs of dead runs",
     }
 }
 

@@ -15,7 +15,7 @@ use tally_output::{Exit, Output};
 /// How long the platform may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Removes the projects that dead runs have left in Docker, and stops the platform.
+/// Removes what dead runs have left, and stops the platform.
 pub(crate) fn run(args: &Down, output: &Output) -> Exit {
     match tally_commands::remove_leftovers(args.dry_run, output) {
         Ok(leftover_projects) => stop_platform(args, &leftover_projects, output),
@@ -24,7 +24,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
     }
 }
 
-/// Stops the daemon and removes its files, unless they are to be kept. The result also names the `leftover_projects`.
+/// Stops the daemon, and removes its files if asked to. The result also names the `leftover_projects`.
 fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> Exit {
     let state_file = StateFile::locate();
     let state = match state_file.read() {
@@ -40,10 +40,10 @@ fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> 
     };
 
     if args.dry_run {
-        let (verb, removed) = if args.keep_data {
-            ("keep", None)
-        } else {
+        let (verb, removed) = if args.delete_data {
             ("remove", Some(&state.data))
+        } else {
+            ("keep", None)
         };
         output.line(&format!(
             "would stop process {} and {verb} {}",
@@ -65,7 +65,7 @@ fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> 
         return Exit::Cleanup;
     }
 
-    if !args.keep_data
+    if args.delete_data
         && let Err(problem) = remove_directory(&state.data)
     {
         output.error(&problem, None);
@@ -80,19 +80,19 @@ fn stop_platform(args: &Down, leftover_projects: &[String], output: &Output) -> 
     }
 
     output.line("stopped");
-    if args.keep_data {
+    if args.delete_data {
+        output.note("its functions and answers are deleted");
+    } else {
         output.note(&format!(
-            "`tally up` continues with {}, and `tally down` removes it",
+            "`tally up` continues with {}, and `tally down --delete-data` removes it",
             state.data.display()
         ));
-    } else {
-        output.note("its functions and answers are deleted, as always without --keep-data");
     }
     output.document(&json!({ "stopped": true, "left_over_projects": leftover_projects }));
     Exit::Pass
 }
 
-/// Removes files of a platform without a state file, unless a process still uses them.
+/// If asked to, removes the files of a platform without a state file, unless a process still uses them.
 fn remove_stale_data(
     state_file: &StateFile,
     args: &Down,
@@ -100,7 +100,7 @@ fn remove_stale_data(
     output: &Output,
 ) -> Exit {
     let data_dir = state_file.data_dir();
-    if data_dir.exists() && !args.dry_run && !args.keep_data && !tally_local::is_foreign_data(&data_dir) {
+    if data_dir.exists() && !args.dry_run && args.delete_data && !tally_local::is_foreign_data(&data_dir) {
         // The canonical path, which is how the kernel reports open files.
         let dir = data_dir.canonicalize().unwrap_or_else(|_| data_dir.clone());
         let mut members = crate::status::platform_processes().into_iter();

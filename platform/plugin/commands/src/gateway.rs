@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tally_local::StateFile;
+use tally_local::{State, StateFile};
 use tally_model::function::TOKEN_VARIABLE;
 use tally_output::{Exit, Output};
 use tally_platform_target::gateway::{Client, ClientError, Reply};
@@ -18,22 +18,28 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The gateway that the flags name, or else that of `tally up`: on this machine, or on kind.
 pub(crate) fn find_address(args: GatewayArgs) -> Option<SocketAddr> {
-    let local_address = || {
-        let state = StateFile::locate().read().ok()??;
-        crate::up::is_alive(state.supervisor).then_some(state.http)
-    };
     args.gateway
-        .or_else(local_address)
+        .or_else(|| Some(running_locally()?.http))
         .or_else(|| Some(ClusterState::load_if_running()?.http))
 }
 
-/// The token for changing the functions of that gateway: the user's, or the one that `tally up` gave it.
+fn running_locally() -> Option<State> {
+    let state = StateFile::locate().read().ok()??;
+    crate::up::is_alive(state.supervisor).then_some(state)
+}
+
+/// The token for changing the functions of that gateway: the one that `tally up` made for it, or the user's. A saved token
+/// is sent to no other gateway.
 pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
-    std::env::var(TOKEN_VARIABLE).ok().or_else(|| {
-        let state = ClusterState::load_if_running()?;
-        // The saved token must not be sent to any other gateway.
-        (find_address(args) == Some(state.http)).then_some(state.deploy_token)
-    })
+    let address = find_address(args)?;
+    let local = running_locally().filter(|state| state.http == address);
+    let made_locally = local.and_then(|state| Some(state.deploy_token?.expose().to_owned()));
+    made_locally
+        .or_else(|| std::env::var(TOKEN_VARIABLE).ok())
+        .or_else(|| {
+            let state = ClusterState::load_if_running()?;
+            (state.http == address).then_some(state.deploy_token)
+        })
 }
 
 /// A client of that gateway. If there is none, it reports that with `help`.

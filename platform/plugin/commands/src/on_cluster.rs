@@ -54,9 +54,14 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
         return exit;
     }
     let progress = tally_trial::Foreground::new(output.progress());
-    let started = install(&target, &[], rebuild, !args.no_build, &progress)
-        .and_then(|()| deploy::keep_data(&target))
-        .and_then(|()| start(&target, platform, Arm::Own, &progress));
+    let started = deploy::reach(&target, &[], &progress)
+        .and_then(|()| deploy::name_for_user(&target, &platform))
+        .and_then(|name| {
+            install(&target, &[], rebuild, !args.no_build, &progress)?;
+            // Claimed only now, so that the settings of a platform that never started do not count as those of its data.
+            let started = start(&target, platform, Arm::Own, Some(name), &progress)?;
+            deploy::claim_for_user(&target).map(|()| started)
+        });
     drop(progress);
     match started {
         Ok(platform) => {
@@ -76,16 +81,13 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
             output.document(
                 &json!({ "http": platform.gateway(), "context": target.context, "cluster": platform.id() }),
             );
-            output.note(&format!(
-                "stop it and delete its data with: tally down --target {}",
-                args.target
-            ));
+            output.note(&format!("stop it with: {}", target.down_command()));
             Exit::Pass
         }
         Err(problem) => {
             let help = format!(
-                "`tally down --target {}` deletes the platform with its functions and answers; `kubectl --context {} get pods -A` shows it",
-                args.target, target.context
+                "`kubectl --context {} get pods -A` shows what runs",
+                target.context
             );
             output.error(&problem, Some(&help));
             Exit::Setup
@@ -107,7 +109,15 @@ pub(crate) fn install_for_runs(
     let build = true;
     require_image(&target, rebuild, output)?;
     let progress = tally_trial::Foreground::new(output.progress());
-    let installed = install(&target, arms, rebuild, build, &progress);
+    let reached = deploy::reach(&target, arms, &progress);
+    if reached.is_ok()
+        && let Err(problem) = deploy::require_disposable(&target)
+    {
+        drop(progress);
+        output.error(&problem, None);
+        return Err(Exit::Environment);
+    }
+    let installed = reached.and_then(|()| install(&target, arms, rebuild, build, &progress));
     drop(progress);
     if let Err(problem) = installed {
         let exit = report_error(&problem, Exit::Environment, output);
@@ -132,32 +142,67 @@ fn require_image(target: &ClusterTarget, rebuild: bool, output: &Output) -> Resu
 
 /// Prints how to remove what stays on the cluster.
 pub(crate) fn print_cleanup_hint(target: &ClusterTarget, output: &Output) {
-    let context = &target.context;
-    let Some(name) = &target.kind_cluster else {
-        return output.note(&format!(
-            "to remove the platform: tally down --target kube --context {context} --any-context"
-        ));
-    };
-    // The default cluster needs no `--context`.
-    let context_flag = if name == "tally" {
-        String::new()
-    } else {
-        format!(" --context {context}")
-    };
+    let down = target.down_command();
+    if target.kind_cluster.is_none() {
+        return output.note(&format!("to remove the platform: {down}"));
+    }
     output.note(&format!(
-        "to remove the cluster and the images: tally down --target kind{context_flag} --delete-cluster && docker image rm {} {}",
+        "to remove the cluster and the images: {down} --delete-cluster && docker image rm {} {}",
         deploy::IMAGE,
         deploy::ETCD_IMAGE
     ));
 }
 
-/// Removes all of Tally's objects, and the cluster itself if asked to.
+/// Stops the platform. Unless its data stays, this removes all of Tally's objects, and the cluster itself if asked to.
 pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
     let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
-    if args.dry_run {
+    let doomed_cluster = target.kind_cluster.as_ref().filter(|_| args.delete_cluster);
+    let keeps_data = match (args.keep_data, args.delete_data) {
+        (true, _) => Ok(true),
+        (_, true) => Ok(false),
+        _ if doomed_cluster.is_some_and(|name| !deploy::kind_cluster_exists(name)) => Ok(false),
+        _ => deploy::is_disposable(&target).map(|is_disposable| !is_disposable),
+    };
+    match keeps_data {
+        Ok(false) => remove(&target, doomed_cluster, args.dry_run, output),
+        // A cluster that does not respond may hold data too.
+        _ if doomed_cluster.is_some() => {
+            let problem = format!(
+                "the platform on {} may hold your functions and answers",
+                target.context
+            );
+            output.error(
+                &problem,
+                Some("add --delete-data to delete them with the cluster"),
+            );
+            Exit::BadInput
+        }
+        Ok(true) => stop(&target, args.dry_run, output),
+        Err(problem) => report_error(&problem, Exit::Cleanup, output),
+    }
+}
+
+fn stop(target: &ClusterTarget, is_dry_run: bool, output: &Output) -> Exit {
+    if is_dry_run {
+        output.line("would stop the platform, and keep its functions and answers");
+        output.document(&json!({ "would_remove": [] }));
+        return Exit::Pass;
+    }
+    if let Err(problem) = deploy::stop_and_keep_data(target) {
+        return report_error(&problem, Exit::Cleanup, output);
+    }
+    output.line("stopped");
+    output.note("its stores stay with its functions and answers; --delete-data removes them");
+    output.document(&json!({ "stopped": true }));
+    Exit::Pass
+}
+
+/// Removes the platform with its data, or the whole kind `cluster`.
+fn remove(target: &ClusterTarget, cluster: Option<&String>, is_dry_run: bool, output: &Output) -> Exit {
+    if is_dry_run {
         return match deploy::cluster_scoped_objects(&target.context) {
             Ok(leftovers) => {
                 for name in &leftovers {
@@ -170,11 +215,9 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
         };
     }
     let progress = tally_trial::Foreground::new(output.progress());
-    let removed = match &target.kind_cluster {
-        Some(name) if args.delete_cluster => {
-            Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress))
-        }
-        _ => deploy::remove_with_data(&target, &progress),
+    let removed = match cluster {
+        Some(name) => Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress)),
+        None => deploy::remove_with_data(target, &progress),
     };
     drop(progress);
     match removed.and_then(|()| ClusterState::forget(&target.context).map_err(|error| error.to_string())) {

@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Status, output: &Output) -> Exit {
             output.error(
                 &error.to_string(),
                 Some("if the platform is gone, `tally up` with its earlier arguments brings it back with its functions \
-                     and answers; `tally down` deletes them"),
+                     and answers; `tally down --delete-data` deletes them"),
             );
             Exit::Environment
         }

@@ -15,15 +15,15 @@ use tally_output::{Exit, Output, Progress};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::{Local, wait_until_ready};
 
-/// Starts the supervisor as a daemon and waits until the platform responds. If the last platform crashed and had the same
-/// settings, the new one continues with its files.
+/// Starts the supervisor as a daemon and waits until the platform responds. It continues with the files of the last
+/// platform, which must have had the same settings.
 pub(crate) fn run(args: &Up, output: &Output) -> Exit {
     let file = StateFile::locate();
     match file.read() {
         Ok(Some(state)) if is_alive(state.supervisor) => {
             output.error(
                 &format!("a platform runs already at http://{}", state.http),
-                Some("`tally down --keep-data` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it"),
+                Some("`tally down` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it"),
             );
             return Exit::BadInput;
         }
@@ -69,9 +69,7 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
                 || "tally calc '((3+5)*(4/2))'".to_owned(),
                 |file| format!("tally run --attach {}", file.display()),
             );
-            output.note(&format!(
-                "next: {next_command}    stop it and delete its data with: tally down"
-            ));
+            output.note(&format!("next: {next_command}    stop it with: tally down"));
             Exit::Pass
         }
         Err(StartError { exit, problem, help }) => {
@@ -127,7 +125,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
         StartError {
         exit,
         problem,
-        help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down` deletes its functions and answers"
+        help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down --delete-data` deletes its functions and answers"
             .to_owned(),
     }
     };
@@ -181,7 +179,7 @@ fn settings_mismatch_help(made: Option<MadeWith>) -> String {
         )
     });
     format!(
-        "{}`tally down` removes it with its functions and answers; TALLY_STATE_DIR names another place",
+        "{}`tally down --delete-data` removes it with its functions and answers; TALLY_STATE_DIR names another place",
         restart_hint.unwrap_or_default()
     )
 }

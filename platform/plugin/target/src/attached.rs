@@ -78,7 +78,7 @@ fn await_policy(http: SocketAddr, policy: Scaler) -> Result<(), String> {
         }
         Err(format!(
             "the running platform does not switch to `{policy}`: start it again with this program \
-             (`tally down --keep-data`, `tally up`), or leave out --attach"
+             (`tally down`, `tally up`), or leave out --attach"
         ))
     })
 }
@@ -133,7 +133,7 @@ fn running_config(http: SocketAddr) -> Result<PlatformConfig, String> {
     let reported: ReportedSettings = serde_json::from_value(status).map_err(|error| {
         format!(
             "the running platform does not report all of its settings ({error}): start it again with this program \
-             (`tally down --keep-data`, `tally up`), or leave out --attach"
+             (`tally down`, `tally up`), or leave out --attach"
         )
     })?;
     Ok(reported.config)

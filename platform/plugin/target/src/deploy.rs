@@ -7,6 +7,7 @@ mod bundle;
 mod conditions;
 mod gateway;
 mod objects;
+mod ownership;
 mod script;
 mod start;
 mod target;
@@ -15,13 +16,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 pub use arm::Arm;
-pub use availability::{LOST_NODE_WORKERS, keep_data, kind_workers, remove_with_data};
+pub use availability::{LOST_NODE_WORKERS, kind_cluster_exists, kind_workers, remove_with_data};
 pub use bundle::Bundle;
 pub use conditions::are_cpu_weights_off;
 pub(crate) use conditions::kind_conditions;
 pub use objects::cluster_scoped_objects;
+pub use ownership::{claim_for_user, is_disposable, name_for_user, require_disposable, stop_and_keep_data};
 use script::Script;
-pub use start::{INSTALL_WITH_ROLES, can_make_image, install, start};
+pub use start::{INSTALL_WITH_ROLES, can_make_image, install, reach, start};
 pub use target::{ClusterTarget, Flags, resolve};
 
 use tally_core::Context;

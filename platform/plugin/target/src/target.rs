@@ -47,7 +47,7 @@ impl Target for Platform {
         let mut policy_switch = None;
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
-                let started = start(target, config.clone(), *arm, trial);
+                let started = start(target, config.clone(), *arm, None, trial);
                 // `stop` is never called after a failed start, so the cluster objects are released here.
                 if started.is_err()
                     && let Err(problem) = arm.release_metrics_adapter(target)

@@ -10,7 +10,6 @@ use std::time::Duration;
 use tally_agents::AgentHosts;
 use tally_config::Experiment;
 use tally_core::{Capabilities, FaultError, FaultSpec};
-use tally_model::function::TOKEN_VARIABLE;
 use tally_model::{Layer, Observation};
 use tally_platform_cluster::LogGaps;
 use tally_platform_history::HpaLine;
@@ -41,9 +40,7 @@ pub trait World: Sync {
     /// The platform's id, which is part of every signature: 32 hexadecimal digits.
     fn cluster(&self) -> String;
     /// The token that deploying a function needs, if any.
-    fn deploy_token(&self) -> Option<String> {
-        std::env::var(TOKEN_VARIABLE).ok()
-    }
+    fn deploy_token(&self) -> Option<String>;
     /// Starts the workers of layers that run on demand, where the platform does not do that itself.
     ///
     /// # Errors

@@ -19,7 +19,7 @@ use crate::operator::{Operator, SYSTEM_NAMESPACE, WORKERS_NAMESPACE, image_probl
 use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
-const CONFIG_MAP: &str = "tally-config";
+pub const CONFIG_MAP: &str = "tally-config";
 /// The Secret from which the gateway reads the token for deploying functions.
 const DEPLOY_SECRET: &str = "tally-deploy";
 /// The gateway's port on every node of the cluster (deploy/kind/base/gateway-port.yaml).
@@ -58,6 +58,8 @@ pub struct Options {
     pub context: String,
     /// The platform.
     pub platform: PlatformConfig,
+    /// Its name, which selects its keys in etcd. Its gateway deletes those of every other name.
+    pub name: String,
     /// Who creates its workers. All but [`Sets::Managed`] need an overlay with Deployments.
     pub sets: Sets,
     /// The pods of each role. More than one need the highly available overlay.
@@ -80,8 +82,8 @@ pub struct Platform {
 }
 
 impl Platform {
-    /// Restarts the roles with this configuration. Earlier ones are stopped first. Nothing of their state is seen, because
-    /// every platform has its own keys and, except on Amazon, its own queues.
+    /// Restarts the roles with this configuration. Earlier ones are stopped first. Under a new name nothing of their state
+    /// is seen, because every name has its own keys and, except on Amazon, its own queues.
     ///
     /// # Errors
     /// If the cluster cannot be reached, the platform's objects are not there, or the control plane does not come up.
@@ -93,7 +95,7 @@ impl Platform {
         };
         stop_all_pods(&operator)?;
 
-        let cluster = format!("{:032x}", rand::random::<u128>());
+        let cluster = options.name.clone();
         configure(&operator, &options.platform, &cluster)?;
         let deploy_token = store_deploy_token(&operator)?;
 
@@ -156,6 +158,19 @@ impl Platform {
     pub fn stop(self) -> Result<(), Error> {
         stop_all_pods(&self.operator)
     }
+}
+
+/// A random name for a platform: 32 hexadecimal digits.
+pub fn new_name() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}
+
+/// Like [`Platform::stop`], for whichever platform runs on the cluster of this context.
+///
+/// # Errors
+/// If the cluster cannot be reached, or pods are not deleted in time.
+pub fn stop(context: &str) -> Result<(), Error> {
+    stop_all_pods(&Operator::connect(context)?)
 }
 
 /// Waits until every role has its ready pods, but not for an image that cannot be pulled.

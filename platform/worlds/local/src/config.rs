@@ -9,8 +9,8 @@ use tally_process::Error;
 
 use crate::disk_and_clock::DiskFaultSpec;
 
-/// A secret that only the members of a platform know, and that they need to open streams to each other. Every supervisor
-/// makes a new one. It is passed on through pipes and stored nowhere.
+/// A random secret. The members of a platform need one to open streams to each other, which is passed on through pipes and
+/// stored nowhere. Another is the token for deploying functions.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(String);
@@ -20,7 +20,8 @@ impl Secret {
         Self(format!("{:032x}", rand::random::<u128>()))
     }
 
-    pub(crate) fn expose(&self) -> &str {
+    /// Its text.
+    pub fn expose(&self) -> &str {
         &self.0
     }
 }

@@ -9,10 +9,11 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use tally_model::PlatformConfig;
+use tally_model::function::TOKEN_VARIABLE;
 use tally_supervisor::{Poller, Signal, child, signal};
 
 use crate::announce::Announcement;
-use crate::config::SupervisorConfig;
+use crate::config::{Secret, SupervisorConfig};
 use crate::private::{SUPERVISOR_LOG, create_folder, create_private_data_dir, open_private_for_append};
 use crate::state::State;
 pub use stored_settings::{MadeWith, is_foreign_data};
@@ -100,7 +101,10 @@ impl Platform {
     /// See [`Error`].
     pub fn start(options: &Options) -> Result<Self, Error> {
         let http = options.http.unwrap_or(ANY_LOOPBACK_PORT);
-        let (child, state) = launch(options, http, ANY_LOOPBACK_PORT)?;
+        // Every local user can reach loopback, so the gateway always has a token.
+        let is_token_given = std::env::var(TOKEN_VARIABLE).is_ok_and(|token| !token.trim().is_empty());
+        let token = (!is_token_given).then(Secret::new);
+        let (child, state) = launch(options, http, ANY_LOOPBACK_PORT, token)?;
         Ok(Self {
             state,
             child: Some(child),
@@ -122,7 +126,8 @@ impl Platform {
             Ok(Some(status)) => status.to_string(),
             Err(error) => return Err(system_error("cannot wait for the supervisor")(error)),
         };
-        let (child, state) = launch(&self.options, self.state.http, self.state.supervisor)?;
+        let token = self.state.deploy_token.clone();
+        let (child, state) = launch(&self.options, self.state.http, self.state.supervisor, token)?;
         self.child = Some(child);
         self.state = state;
         Ok(Some(exit_reason))
@@ -172,14 +177,19 @@ impl Drop for Platform {
 }
 
 /// Starts a supervisor and waits until its platform is up.
-fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Child, State), Error> {
+fn launch(
+    options: &Options,
+    http: SocketAddr,
+    grpc: SocketAddr,
+    deploy_token: Option<Secret>,
+) -> Result<(Child, State), Error> {
     MadeWith::of(&options.platform).claim(&options.data)?;
     create_private_data_dir(&options.data)
         .map_err(system_error(format!("cannot keep {}", options.data.display())))?;
     let logs = options.data.join("logs");
     create_folder(&logs).map_err(system_error(format!("cannot create {}", logs.display())))?;
 
-    let mut child = spawn_supervisor(options, &logs, http, grpc)?;
+    let mut child = spawn_supervisor(options, &logs, http, grpc, deploy_token.as_ref())?;
     let announced = await_announcement(&mut child, options.timeout).and_then(|announcement| {
         let http = announcement.http.ok_or("its gateway has no address")?;
         Ok((announcement.grpc, http))
@@ -191,6 +201,7 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
                 supervisor,
                 process: child.id(),
                 data: options.data.clone(),
+                deploy_token,
             };
             Ok((child, state))
         }
@@ -208,6 +219,7 @@ fn spawn_supervisor(
     logs: &std::path::Path,
     http: SocketAddr,
     grpc: SocketAddr,
+    deploy_token: Option<&Secret>,
 ) -> Result<Child, Error> {
     let log = logs.join(SUPERVISOR_LOG);
     let log_file =
@@ -219,8 +231,9 @@ fn spawn_supervisor(
         grpc,
         parent: (!options.daemon).then(std::process::id),
     };
+    let variable = deploy_token.map(|token| (TOKEN_VARIABLE, token.expose()));
     child::command("supervisor")
-        .and_then(|mut command| child::spawn(command.stderr(log_file), &config))
+        .and_then(|mut command| child::spawn(command.envs(variable).stderr(log_file), &config))
         .map_err(system_error("cannot start the supervisor"))
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Secret;
 use crate::owner::other_owner;
 use crate::private::{create_folder, open_private_for_append};
 
@@ -20,6 +21,9 @@ pub struct State {
     pub process: u32,
     /// The data directory.
     pub data: PathBuf,
+    /// The token for changing its functions, if Tally made it. One that the user chose is not stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deploy_token: Option<Secret>,
 }
 
 /// Where the state is kept: `$TALLY_STATE_DIR`, else `$XDG_STATE_HOME/tally`, else `~/.local/state/tally`.

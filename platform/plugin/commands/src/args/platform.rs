@@ -105,7 +105,7 @@ pub(crate) struct Up {
 #[command(after_help = STATE_DIR_HELP)]
 pub(crate) struct Down {
     /// An experiment with a workload on Kubernetes: only restore what a killed run of it left changed.
-    #[arg(value_name = "EXPERIMENT", conflicts_with_all = ["target", "delete_cluster", "keep_data", "dry_run"])]
+    #[arg(value_name = "EXPERIMENT", conflicts_with_all = ["target", "delete_cluster", "keep_data", "delete_data", "dry_run"])]
     pub(crate) file: Option<PathBuf>,
     /// Where: `local`, `kind` (a cluster on this machine), or `kube` (any cluster, with --context).
     #[arg(long, default_value = "local")]
@@ -115,8 +115,11 @@ pub(crate) struct Down {
     /// `kind`: remove the cluster as well.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) delete_cluster: bool,
-    /// Keep the local platform's functions, requests and answers for the next `tally up`.
+    /// Delete the platform's functions, requests and answers. Otherwise the next `tally up` continues with them.
     #[arg(long)]
+    pub(crate) delete_data: bool,
+    /// Keep the data even of a cluster's platform that only runs have used, which is otherwise removed.
+    #[arg(long, conflicts_with_all = ["delete_data", "delete_cluster"])]
     pub(crate) keep_data: bool,
     /// Only print what would be done.
     #[arg(long)]

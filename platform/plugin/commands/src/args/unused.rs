@@ -47,12 +47,6 @@ pub(crate) const RULES: &[Rule] = &[
         |matches| !is_on_cluster(matches),
         NO_CLUSTER_HINT,
     ),
-    rule(
-        "down",
-        &["keep_data"],
-        is_on_cluster,
-        "only a local platform can continue with its data",
-    ),
     rule("down", &["gateway"], is_on_cluster, GATEWAY_UNUSED_HINT),
     rule("status", &["gateway"], is_on_cluster, GATEWAY_UNUSED_HINT),
     rule(

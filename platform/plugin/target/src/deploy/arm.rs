@@ -7,7 +7,7 @@ use tally_model::{HpaMetric, PlatformConfig, Scaler, WorkKind};
 use tally_platform_cluster::{Sets, WORKERS_NAMESPACE};
 
 use super::annotations::{OVERLAY_ANNOTATION, annotate, annotation};
-use super::availability::{await_nodes, is_overlay_wanted, require_disposable};
+use super::availability::{await_nodes, is_overlay_wanted};
 use super::objects::{platform_namespaces, release_metrics_api, require_free_metrics_api};
 use super::{ClusterTarget, DEFAULT_OVERLAY, Deploy, TALLY_SELECTOR, kubectl};
 use tally_core::Context;
@@ -66,13 +66,11 @@ impl Arm {
     /// Checks that the arm can run on a cluster. Tally's own kind cluster gets metrics-server if the arm needs it.
     ///
     /// # Errors
-    /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves; or if the arm
-    /// would delete a user's data.
+    /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
     pub fn prepare(self, target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
         self.overlay(self.is_highly_available(target)?)?;
         match self {
-            Self::DefaultManifests | Self::HighlyAvailable => require_disposable(target),
-            Self::Own | Self::Kubelet => Ok(()),
+            Self::Own | Self::Kubelet | Self::DefaultManifests | Self::HighlyAvailable => Ok(()),
             Self::HpaCpu | Self::HpaCpuSized => provide_resource_metrics(target, cx),
             Self::HpaQueue => require_free_metrics_api(&target.context),
         }

@@ -1,12 +1,13 @@
 //! Chooses between the default manifests and the highly available overlay, and switches a kind cluster between them.
 //!
-//! Each has an etcd of its own, so a switch deletes the platform. That is done only to a *disposable* platform: one that
-//! Tally installed for trials, and that nothing else has used. deploy/apply.sh refuses to switch any other.
+//! Each has an etcd of its own, so a switch deletes the platform. That is done only to a [disposable](super::ownership)
+//! one, and deploy/apply.sh refuses to switch any other.
 
 use tally_core::Context;
 
-use super::annotations::{PROGRAM_ANNOTATION, annotate, annotation};
-use super::objects::{platform_namespaces, remove};
+use super::annotations::{PROGRAM_ANNOTATION, annotation};
+use super::objects::remove;
+use super::ownership::{DISPOSABLE_ANNOTATION, is_disposable};
 use super::script::Script;
 use super::{ClusterTarget, Deploy, kubectl};
 
@@ -17,8 +18,6 @@ pub const LOST_NODE_WORKERS: usize = 4;
 pub(super) const VARIABLE: &str = "TALLY_HIGHLY_AVAILABLE";
 /// An annotation that the highly available overlay gives the workers' namespace.
 const HIGHLY_AVAILABLE_ANNOTATION: &str = "tally.dev/highly-available";
-/// An annotation of that namespace, which is `on` while the platform is disposable. Applying the manifests turns it off.
-const DISPOSABLE_ANNOTATION: &str = "tally.dev/disposable";
 
 /// Whether to use the highly available overlay: as the user says, or else if the cluster has it.
 pub(super) fn is_overlay_wanted(target: &ClusterTarget) -> Result<bool, String> {
@@ -35,42 +34,22 @@ pub(super) fn has_overlay(target: &ClusterTarget) -> Result<bool, String> {
     Ok(annotation(target, HIGHLY_AVAILABLE_ANNOTATION)? == "on")
 }
 
-/// Whether the cluster has no platform, or a disposable one.
-fn is_disposable(target: &ClusterTarget) -> Result<bool, String> {
-    Ok(
-        platform_namespaces(&target.context)?.is_empty()
-            || annotation(target, DISPOSABLE_ANNOTATION)? == "on",
-    )
+/// The names of the nodes of the kind cluster `name`, one on each line.
+fn kind_nodes(name: &str) -> Result<String, String> {
+    Script::new("kind".into())
+        .args(["get", "nodes", "--name", name])
+        .run_quietly()
 }
 
-/// Fails if a switch would delete data that the user may want.
-pub(super) fn require_disposable(target: &ClusterTarget) -> Result<(), String> {
-    if is_disposable(target)? {
-        return Ok(());
-    }
-    Err(format!(
-        "the platform on {0} may hold your functions and answers, and these arms would delete it; name another cluster in \
-         TALLY_KIND_CLUSTER, or delete it yourself with `tally down --target kind --context {0}`",
-        target.context
-    ))
-}
-
-/// Records that the installed platform is the user's, and no longer disposable.
-///
-/// # Errors
-/// If the cluster cannot be reached.
-pub fn keep_data(target: &ClusterTarget) -> Result<(), String> {
-    if target.kind_cluster.is_none() {
-        return Ok(());
-    }
-    annotate(target, DISPOSABLE_ANNOTATION, "off")
+/// Whether kind has a cluster of this name, running or not.
+pub fn kind_cluster_exists(name: &str) -> bool {
+    kind_nodes(name).is_ok_and(|nodes| !nodes.trim().is_empty())
 }
 
 /// The number of workers that the kind cluster `name` has, or will have when it is created for the highly available overlay.
 /// None if that cannot be told, in which case deploy/kind/cluster.sh says what is wrong.
 pub fn kind_workers(name: &str) -> Option<usize> {
-    let list = Script::new("kind".into()).args(["get", "nodes", "--name", name]);
-    let nodes = list.run_quietly().ok()?;
+    let nodes = kind_nodes(name).ok()?;
     if nodes.trim().is_empty() {
         return std::env::var("TALLY_KIND_WORKERS")
             .map_or(Some(LOST_NODE_WORKERS), |count| count.parse().ok());
@@ -121,13 +100,13 @@ impl Deploy {
         is_highly_available: bool,
         cx: &dyn Context,
     ) -> Result<Vec<(&'static str, String)>, String> {
-        let Some(name) = &target.kind_cluster else {
-            return Ok(Vec::new());
-        };
         if !is_disposable(target)? {
             return Ok(Vec::new());
         }
         let mut annotations = vec![(DISPOSABLE_ANNOTATION, "on".to_owned())];
+        let Some(name) = &target.kind_cluster else {
+            return Ok(annotations);
+        };
         if has_overlay(target)? == is_highly_available {
             return Ok(annotations);
         }

@@ -7,10 +7,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
 use tally_core::Context;
-use tally_platform_cluster::{Options, Platform, timing_for_pods};
+use tally_platform_cluster::{Options, Platform, new_name, timing_for_pods};
 
 use super::annotations::{OVERLAY_ANNOTATION, PROGRAM_ANNOTATION, annotate, annotation};
 use super::availability::has_overlay;
+use super::ownership::require_disposable;
 use super::{
     Arm, ClusterTarget, Deploy, cluster_scoped_objects, current_exe, find_deploy_directory, gateway,
 };
@@ -50,7 +51,18 @@ fn program_stamp() -> Result<String, String> {
     Ok(format!("{}-{}", file.len(), file.mtime()))
 }
 
-/// Creates the cluster, its images and objects. On kind, the images are kept unless `rebuild`, or the binary has changed.
+/// Creates or starts the cluster if it is one of kind, so that it can run `arms`.
+///
+/// # Errors
+/// The last output lines of the script that failed.
+pub fn reach(target: &ClusterTarget, arms: &[Arm], cx: &dyn Context) -> Result<(), String> {
+    match &target.kind_cluster {
+        Some(name) => Deploy::locate(target.bundle)?.ensure_cluster(name, arms, cx),
+        None => Ok(()),
+    }
+}
+
+/// Creates the images and objects on a cluster that has been [reached](reach). On kind, the images are kept unless `rebuild`, or the binary has changed.
 /// Without `build`, images are only loaded into the cluster.
 ///
 /// # Errors
@@ -63,9 +75,6 @@ pub fn install(
     cx: &dyn Context,
 ) -> Result<(), String> {
     let deploy = Deploy::locate(target.bundle)?;
-    if let Some(kind_cluster) = &target.kind_cluster {
-        deploy.ensure_cluster(kind_cluster, arms, cx)?;
-    }
     for arm in arms {
         arm.prepare(target, cx)?;
     }
@@ -100,7 +109,8 @@ pub fn install(
     Ok(())
 }
 
-/// Restarts the roles and waits until every layer has its sets.
+/// Restarts the roles and waits until every layer has its sets. `name` is that of
+/// [`name_for_user`](super::name_for_user). A trial has none, and starts empty.
 ///
 /// # Errors
 /// The first step that failed.
@@ -108,8 +118,13 @@ pub fn start(
     target: &ClusterTarget,
     mut platform: tally_model::PlatformConfig,
     arm: Arm,
+    name: Option<String>,
     cx: &dyn Context,
 ) -> Result<Platform, String> {
+    // `tally up` may have run since the trials began.
+    if name.is_none() {
+        require_disposable(target)?;
+    }
     let (timing, mut changed_waits) = timing_for_pods(platform.timing, &platform.stated_timeouts);
     platform.timing = timing;
     let has_standbys = arm.is_highly_available(target)?;
@@ -131,6 +146,7 @@ pub fn start(
         context: target.context.clone(),
         sets: arm.sets(&platform),
         platform,
+        name: name.unwrap_or_else(new_name),
         http: gateway::address(target)?,
         pods_per_role: if has_standbys { 2 } else { 1 },
         timeout: if target.kind_cluster.is_some() {

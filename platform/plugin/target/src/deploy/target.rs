@@ -21,6 +21,19 @@ pub struct ClusterTarget {
     pub bundle: Bundle,
 }
 
+impl ClusterTarget {
+    /// `tally down` with the flags that select this cluster.
+    pub fn down_command(&self) -> String {
+        let context = &self.context;
+        match self.kind_cluster.as_deref() {
+            // The default cluster needs no `--context`.
+            Some("tally") => "tally down --target kind".to_owned(),
+            Some(_) => format!("tally down --target kind --context {context}"),
+            None => format!("tally down --target kube --context {context} --any-context"),
+        }
+    }
+}
+
 /// The command-line flags that select a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Flags {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_local::{Operator, Platform, State};
+use tally_model::function::TOKEN_VARIABLE;
 use tally_model::{Observation, PodPhase};
 use tally_supervisor::Process;
 
@@ -27,6 +28,15 @@ impl World for Local {
     fn cluster(&self) -> String {
         let name = std::fs::read_to_string(self.0.data.join("cluster")).unwrap_or_default();
         name.trim().to_owned()
+    }
+
+    fn deploy_token(&self) -> Option<String> {
+        let made = self
+            .0
+            .deploy_token
+            .as_ref()
+            .map(|token| token.expose().to_owned());
+        made.or_else(|| std::env::var(TOKEN_VARIABLE).ok())
     }
 
     fn logs(&self) -> String {

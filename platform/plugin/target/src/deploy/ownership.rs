@@ -1,0 +1,107 @@
+//! Tells whether the data of an installed platform is the user's.
+//!
+//! A *disposable* platform is one that Tally installed for trials, and that nothing else has used. Any other may hold
+//! the user's functions and answers. Those are stored under the platform's *name*, and a gateway that starts with
+//! another name deletes them. So a trial, which takes a new name, runs only on a disposable platform, and `tally up`
+//! continues with the name that it finds.
+
+use tally_local::MadeWith;
+use tally_model::PlatformConfig;
+use tally_platform_cluster::{CONFIG_MAP, SYSTEM_NAMESPACE, new_name};
+
+use super::annotations::{annotate, annotation};
+use super::objects::{platform_namespaces, release_metrics_api};
+use super::{ClusterTarget, kubectl};
+
+/// An annotation of the workers' namespace, which is `on` while the platform is disposable. Applying the manifests
+/// turns it off.
+pub(super) const DISPOSABLE_ANNOTATION: &str = "tally.dev/disposable";
+
+/// Whether the cluster has no platform, or a disposable one.
+///
+/// # Errors
+/// If the cluster cannot be reached.
+pub fn is_disposable(target: &ClusterTarget) -> Result<bool, String> {
+    Ok(
+        platform_namespaces(&target.context)?.is_empty()
+            || annotation(target, DISPOSABLE_ANNOTATION)? == "on",
+    )
+}
+
+/// Fails if a trial would delete data that the user may want.
+///
+/// # Errors
+/// Also if the cluster cannot be reached.
+pub fn require_disposable(target: &ClusterTarget) -> Result<(), String> {
+    if is_disposable(target)? {
+        return Ok(());
+    }
+    let other_cluster = match target.kind_cluster {
+        Some(_) => "name another cluster in TALLY_KIND_CLUSTER",
+        None => "use another cluster",
+    };
+    Err(format!(
+        "the platform on {} may hold your functions and answers, and a run would delete them; {other_cluster}, or delete \
+         them yourself with `{} --delete-data`",
+        target.context,
+        target.down_command()
+    ))
+}
+
+/// The name for the platform of `tally up`: the one under which the user's data is stored, or else a new one.
+///
+/// # Errors
+/// If the cluster cannot be reached, or if the data was made with other settings than `wanted`.
+pub fn name_for_user(target: &ClusterTarget, wanted: &PlatformConfig) -> Result<String, String> {
+    if is_disposable(target)? {
+        return Ok(new_name());
+    }
+    let setting = |key: &str| {
+        let output = format!("--output=jsonpath={{.data.{key}}}");
+        let get = ["get", "configmap", CONFIG_MAP, "--namespace", SYSTEM_NAMESPACE];
+        let get = kubectl(&target.context).args(get);
+        get.args(["--ignore-not-found", &output]).run_quietly()
+    };
+    let name = setting("cluster")?.trim().to_owned();
+    // An installation that was interrupted has no settings, and has stored nothing.
+    if name.is_empty() {
+        return Ok(new_name());
+    }
+
+    let stored: PlatformConfig = serde_json::from_str(&setting("platform\\.json")?).map_err(|error| {
+        format!(
+            "the settings of the platform on {} cannot be read: {error}",
+            target.context
+        )
+    })?;
+    let (made, wanted) = (MadeWith::of(&stored), MadeWith::of(wanted));
+    if made != wanted {
+        return Err(format!(
+            "the platform on {} was made with {made}, and this one has {wanted}; start it with those settings, or delete its \
+             functions and answers with `{} --delete-data`",
+            target.context,
+            target.down_command()
+        ));
+    }
+    Ok(name)
+}
+
+/// Records that the installed platform is the user's, and no longer disposable.
+///
+/// # Errors
+/// If the cluster cannot be reached.
+pub fn claim_for_user(target: &ClusterTarget) -> Result<(), String> {
+    annotate(target, DISPOSABLE_ANNOTATION, "off")
+}
+
+/// Stops the roles and the members. The stores stay, with their data.
+///
+/// # Errors
+/// If the cluster cannot be reached, or pods do not end.
+pub fn stop_and_keep_data(target: &ClusterTarget) -> Result<(), String> {
+    release_metrics_api(&target.context)?;
+    if platform_namespaces(&target.context)?.is_empty() {
+        return Ok(());
+    }
+    tally_platform_cluster::stop(&target.context).map_err(|error| error.to_string())
+}
