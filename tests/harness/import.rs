@@ -190,6 +190,10 @@ fn a_damaged_recording_is_not_taken_for_a_trace() {
             .tally(&["import", &sandbox.write(name, text)])
             .expect(2)
             .err;
-        assert!(err.contains(expected) && !err.contains("trace"), "{err}");
+        let without_list_of_formats = err.replace("curl commands and traces", "");
+        assert!(
+            err.contains(expected) && !without_list_of_formats.contains("trace"),
+            "{err}"
+        );
     }
 }

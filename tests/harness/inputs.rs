@@ -302,7 +302,7 @@ fn the_probe_finds_a_health_check_on_either_side_of_the_base_path() {
 }
 
 #[test]
-fn a_row_that_looks_like_totals_is_accepted_with_a_warning() {
+fn a_row_that_looks_like_totals_is_refused_with_its_line() {
     let sandbox = Sandbox::new();
     sandbox.write("ops.csv", "op,a,b\nmin,1,50\nmax,2,60\nsum,3,7\n");
     let text = experiment(
@@ -311,7 +311,7 @@ fn a_row_that_looks_like_totals_is_accepted_with_a_warning() {
     );
     let done = sandbox
         .tally(&["validate", &sandbox.write("e.toml", &text)])
-        .expect(0);
+        .expect(2);
     assert!(
         done.err.contains("ops.csv: line 4: the last row seems"),
         "{}",

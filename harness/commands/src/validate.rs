@@ -105,17 +105,13 @@ fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> 
 
 /// Adds the contents of the loads' files to the fingerprint; prints why a file is refused.
 pub(super) fn fingerprint_files(service: &mut Service, output: &Output) -> Result<(), Exit> {
-    let warnings = tally_load::fingerprint_files(service).map_err(|problem| {
+    tally_load::fingerprint_files(service).map_err(|problem| {
         match problem {
             tally_load::TrialError::Input { what, help } => output.error(&what, Some(&help)),
             other => output.error(&other.to_string(), None),
         }
         Exit::BadInput
-    })?;
-    for warning in warnings {
-        output.note_once(&format!("warning: {warning}"));
-    }
-    Ok(())
+    })
 }
 
 /// The TOML source and the parsed experiment, or the exit code for a problem that has been printed.

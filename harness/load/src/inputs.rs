@@ -178,12 +178,11 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
 }
 
 /// Makes the fingerprint of a service's plan cover what the files of its loads contain. A file that is missing or malformed is left
-/// for the trial, or for [`crate::check_files`], to report. Returns warnings about the files.
+/// for the trial, or for [`crate::check_files`], to report.
 ///
 /// # Errors
 /// If a file is over its limit, or is a pipe or device: each trial reads it again.
-pub fn fingerprint_files(service: &mut Service) -> Result<Vec<String>, TrialError> {
-    let mut warnings = Vec::new();
+pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
     for index in 0..service.loads.len() {
         let spec = &service.loads[index];
         let table = spec
@@ -207,7 +206,6 @@ pub fn fingerprint_files(service: &mut Service) -> Result<Vec<String>, TrialErro
 
         let read = read_without_plan(service, spec);
         if let Ok(Input { requests, rows }) = read {
-            warnings.extend(rows.warnings.iter().map(ToString::to_string));
             let sends_whole_row = columns_used(spec, &requests).contains(&"");
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
@@ -233,7 +231,7 @@ pub fn fingerprint_files(service: &mut Service) -> Result<Vec<String>, TrialErro
             service.loads[index].set_contents(&requests, &names, rows.flatten());
         }
     }
-    Ok(warnings)
+    Ok(())
 }
 
 /// How many requests a load sends in rotation. A targets file that cannot be read counts as none: the trial reports it.

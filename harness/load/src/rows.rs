@@ -30,9 +30,6 @@ pub(crate) struct Rows {
     seed: u64,
     /// How many requests, iterations or users take a row; 0 if that is not known in advance.
     needed: u64,
-    /// The rows that may not be meant as data.
-    #[serde(skip)]
-    pub(crate) warnings: Vec<TableError>,
 }
 
 impl Rows {
@@ -86,6 +83,7 @@ impl Rows {
 
         let file_bytes = file.metadata().map_or(0, |metadata| metadata.len());
         let mut rows = read_cells(&mut table, file_bytes).map_err(input_error)?;
+        table.require_only_data().map_err(input_error)?;
         let columns = table.headers().to_vec();
 
         // A header that only repeats `columns` is not a row.
@@ -124,7 +122,6 @@ impl Rows {
             order: data.order,
             seed,
             needed: requests,
-            warnings: table.warnings().collect(),
         })
     }
 

@@ -1,6 +1,7 @@
-//! Recognizes rows that a spreadsheet has for its human reader: units below the names of the columns, and totals at the end.
+//! Recognizes rows that a spreadsheet has for its human reader: units below the names of the columns, totals at the end, and
+//! notes.
 //!
-//! Such a row could also be data, so it is read like any other, with a warning.
+//! Such a row could also be data, so it is neither sent nor skipped: the user must decide.
 
 use csv::ByteRecord;
 
@@ -48,13 +49,17 @@ fn plain_number(field: &[u8]) -> Option<f64> {
     }
 }
 
-/// The line numbers of a table's row of units and row of totals, if it has them.
+/// The lines of a table's units, totals and notes, if it has them.
 #[derive(Debug, Default)]
 pub(crate) struct Annotations {
     units_line: Option<u64>,
     /// The line of the latest row of totals. A later row with two or more filled cells clears it; a one-cell note does
     /// not.
     totals_line: Option<u64>,
+    /// The first row that has no separator, in a table of several columns.
+    unseparated_line: Option<u64>,
+    /// Where the rows begin that end the table below a gap, and fill only their first cell.
+    footnote_line: Option<u64>,
     /// By column: the sum so far, while all its cells are plain numbers.
     sums: Vec<Option<f64>>,
 }
@@ -64,6 +69,8 @@ impl Annotations {
         Self {
             units_line,
             totals_line: None,
+            unseparated_line: None,
+            footnote_line: None,
             sums: Vec::new(),
         }
     }
@@ -76,6 +83,18 @@ impl Annotations {
             if !field.is_empty() {
                 *sum = sum.and_then(|sum| Some(sum + plain_number(field)?));
             }
+        }
+    }
+
+    /// Checks whether `record`, a row of a table with several columns, is a note.
+    pub(crate) fn look_for_note(&mut self, line: u64, record: &ByteRecord, is_below_gap: bool) {
+        if record.len() == 1 {
+            self.unseparated_line.get_or_insert(line);
+        }
+        if record.iter().skip(1).any(|field| !field.trim_ascii().is_empty()) {
+            self.footnote_line = None;
+        } else if is_below_gap {
+            self.footnote_line.get_or_insert(line);
         }
     }
 
@@ -114,17 +133,32 @@ impl Annotations {
         self.totals_line = is_totals.then_some(line);
     }
 
-    /// The warnings for the row of units and the row of totals. Called after the last row.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = TableError> {
+    /// A row that seems to be no data. Called after the last row.
+    pub(crate) fn problem(&self) -> Option<TableError> {
         let rows = [
-            (self.units_line, "this row seems to give the units of the columns"),
+            (
+                self.units_line,
+                "this row seems to give the units of the columns",
+                "move it down",
+            ),
             (
                 self.totals_line,
                 "the last row seems to give the totals of the columns",
+                "move it up",
+            ),
+            (
+                self.unseparated_line,
+                "this row has no separator, so it seems to be a note",
+                "add the separators of its empty cells",
+            ),
+            (
+                self.footnote_line,
+                "this row seems to be a note below the table",
+                "remove the empty row above it",
             ),
         ];
-        rows.into_iter().filter_map(|(line, message)| {
-            Some(TableError::new(message, "it is used as data unless you remove it").at_line(line?))
+        rows.into_iter().find_map(|(line, message, remedy)| {
+            Some(TableError::new(message, format!("remove it, or if it is data, {remedy}")).at_line(line?))
         })
     }
 }

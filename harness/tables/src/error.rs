@@ -67,6 +67,10 @@ impl fmt::Display for TableError {
 
 impl std::error::Error for TableError {}
 
+pub(crate) fn unreadable(error: std::io::Error) -> TableError {
+    TableError::new(format!("cannot be read: {error}"), "")
+}
+
 /// The longest piece of a file that a message repeats, in characters.
 const MAX_QUOTED_CHARS: usize = 60;
 

@@ -4,9 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use crate::decoded::unreadable;
-use crate::encoding::{detect, into_text};
-use crate::error::TableError;
+use crate::error::{TableError, unreadable};
+use crate::text::{beginning, into_text, refuse_nul};
 
 /// The size of the first read.
 const FIRST_READ_BYTES: u64 = 64 << 10;
@@ -64,7 +63,7 @@ pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
     Ok(bytes)
 }
 
-/// Reads a file as [`read_bytes`] does, and decodes it as [`crate::text`] does. What does not begin as text is not read further.
+/// Reads a file as [`read_bytes`] does, and decodes it as [`crate::text()`] does. What does not begin as text is not read further.
 ///
 /// # Errors
 /// If the file cannot be read, is too large, or cannot be decoded.
@@ -76,7 +75,7 @@ pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
             .read_to_end(&mut bytes)
             .map_err(unreadable)?;
         // Refuses a binary file before the rest is read.
-        detect(&bytes)?;
+        refuse_nul(beginning(&bytes).as_bytes())?;
         read_rest(file, &mut bytes, limit)?;
         into_text(bytes)
     };

@@ -11,9 +11,9 @@ use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::decoded::unreadable;
-use crate::error::{TableError, quoted};
+use crate::error::{TableError, quoted, unreadable};
 use crate::row::JsonType;
+use crate::text::not_text;
 
 /// The size limit of one object, whether it is a line or an element of an array.
 pub(crate) const MAX_OBJECT_BYTES: u64 = 16 << 20;
@@ -112,9 +112,10 @@ impl<R: BufRead> Objects<R> {
             let Some((line, text)) = array::next(&mut self.source, place, &mut self.line)? else {
                 return Ok(None);
             };
+            let text = str::from_utf8(&text).map_err(|_| not_text().at_line(line))?;
             let invalid =
                 |_| TableError::new("this object is not valid JSON", "`jq . FILE` shows why").at_line(line);
-            let Object(entries) = serde_json::from_slice::<Object>(&text).map_err(invalid)?;
+            let Object(entries) = serde_json::from_str::<Object>(text).map_err(invalid)?;
             return Ok(Some((line, entries)));
         }
 
@@ -154,6 +155,9 @@ impl<R: BufRead> Objects<R> {
     }
 
     fn not_an_object(&self, line: &[u8], error: &serde_json::Error) -> TableError {
+        if str::from_utf8(line).is_err() {
+            return not_text().at_line(self.line);
+        }
         if line.trim_ascii_start().starts_with(b"[") || error.is_eof() {
             let message = "this is JSON, but not one object a line";
             return TableError::new(

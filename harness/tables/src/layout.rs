@@ -1,13 +1,14 @@
 //! Finds out from the beginning of a file what separates its fields and in which line its columns are named.
 //!
 //! Spreadsheets often have *title* rows, such as `Sales 2024,,,`, above the *header*, the row of column names. Titles
-//! are skipped, and so is the code fence of a table that was copied from Markdown.
+//! are skipped, and so is the [decoration](crate::decoration) that tools print.
 
 use std::collections::BTreeMap;
 
 use csv::ByteRecord;
 
 use crate::annotations::is_row_of_units;
+use crate::decoration::{is_frame, is_rule};
 use crate::error::TableError;
 use crate::number::{Decimals, reading};
 use crate::records::Records;
@@ -29,6 +30,8 @@ pub(crate) struct Layout {
     pub(crate) doubtful_title: Option<String>,
     /// The line of a first row that has units instead of values.
     pub(crate) units_line: Option<u64>,
+    /// Whether it is drawn with rules, as by psql or in Markdown.
+    pub(crate) is_drawn: bool,
 }
 
 /// A row of the sample from the start of the file.
@@ -37,6 +40,9 @@ struct SampledRow {
     cells: Vec<String>,
     /// A quote stands in a cell that is not quoted.
     has_stray_quote: bool,
+    /// A cell has an odd number of such quotes, as it has if a quoted cell is cut at a separator within it.
+    has_unpaired_quote: bool,
+    is_rule: bool,
 }
 
 impl SampledRow {
@@ -62,20 +68,45 @@ impl SampledRow {
 /// The layout of a file from its `start`; `is_truncated` says that the file is longer than that.
 /// `width` is the number of its columns, if no row names them.
 pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> Result<Layout, TableError> {
-    let (separator, rows) = match declared_separator(start) {
+    if start.starts_with(b"version https://git-lfs.") {
+        let help = "get the file itself: `git lfs pull`";
+        return Err(TableError::new("this is a pointer of Git LFS, not a table", help));
+    }
+    let (separator, mut rows) = match declared_separator(start) {
         Some(separator) => {
             let mut rows = sample_rows(start, separator, is_truncated)?;
             // Line 1 is the `sep=` line itself.
             rows.retain(|row| row.line > 1);
             (separator, rows)
         }
-        None => detect_separator(start, is_truncated)?,
+        None => detect_separator(start, is_truncated, width)?,
     };
 
-    if let Some(width) = width {
-        return layout_without_header(start, &rows, separator, width);
-    }
-    layout_with_header(&rows, separator)
+    // The rule stands above or below the header, which a title may precede.
+    let header_index = header_index(&rows).unwrap_or(0);
+    let is_drawn = rows.iter().take(header_index + 2).any(|row| row.is_rule);
+    rows.retain(|row| !(is_drawn && row.is_rule));
+    let layout = match width {
+        Some(width) => layout_without_header(start, &rows, separator, width)?,
+        None => layout_with_header(&rows, separator)?,
+    };
+    Ok(Layout { is_drawn, ..layout })
+}
+
+/// The index of the first row that is no title.
+fn header_index(rows: &[SampledRow]) -> Option<usize> {
+    let width = rows.iter().map(SampledRow::filled_cell_count).max().unwrap_or(0);
+    let is_title = |index: usize| {
+        let (row, first_cell) = (&rows[index], &rows[index].cells[0]);
+        if width > 1 {
+            // A title stands in the first cell and leaves most of the others empty.
+            return row.filled_cell_count() * 2 <= width && !first_cell.is_empty();
+        }
+        // Above a single column, it is a comment, or a phrase that an empty line sets off.
+        let is_set_off = rows.get(index + 1).is_some_and(|next| next.line > row.line + 1);
+        first_cell.starts_with("# ") || (is_set_off && first_cell.split_whitespace().count() > 2)
+    };
+    (0..rows.len()).find(|index| !is_title(*index))
 }
 
 /// The layout of a file whose `width` columns the user has named.
@@ -85,13 +116,7 @@ fn layout_without_header(
     separator: u8,
     width: usize,
 ) -> Result<Layout, TableError> {
-    let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
-    let first_data_row = if fence.is_some() {
-        rows.get(1)
-    } else {
-        rows.first()
-    };
-    if let Some(first) = first_data_row
+    if let Some(first) = rows.first()
         && first.cells.len() < width
     {
         let message = format!(
@@ -110,27 +135,18 @@ fn layout_without_header(
     let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
     Ok(Layout {
         separator: if is_list { NO_SEPARATOR } else { separator },
-        // The rows begin below a code fence or a `sep=` line, if there is one.
-        header_line: match fence {
-            Some(fence) => fence.line,
-            None if declared_separator(start).is_some() => 1,
-            None => 0,
-        },
+        // The rows begin below a `sep=` line, if there is one.
+        header_line: u64::from(declared_separator(start).is_some()),
         decimals: Decimals::of(cells, separator),
         doubtful_title: None,
         units_line: None,
+        is_drawn: false,
     })
 }
 
 /// The layout of a file that names its columns in the first row below any titles.
 fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, TableError> {
-    let width = rows.iter().map(SampledRow::filled_cell_count).max().unwrap_or(0);
-    // A title stands in the first cell and leaves most of the others empty.
-    let is_title = |row: &&SampledRow| {
-        row.cells[0].starts_with("```")
-            || (width > 1 && row.filled_cell_count() * 2 <= width && !row.cells[0].is_empty())
-    };
-    let Some(header_index) = rows.iter().position(|row| !is_title(&row)) else {
+    let Some(header_index) = header_index(rows) else {
         return Err(TableError::new(
             "the file is empty",
             "its first row names the columns",
@@ -160,6 +176,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
             decimals: Decimals::Unknown,
             doubtful_title: None,
             units_line: None,
+            is_drawn: false,
         });
     }
 
@@ -181,6 +198,7 @@ fn layout_with_header(rows: &[SampledRow], separator: u8) -> Result<Layout, Tabl
         decimals: Decimals::of(cells, separator),
         doubtful_title,
         units_line: find_units_line(header, &rows[header_index + 1..]),
+        is_drawn: false,
     })
 }
 
@@ -197,7 +215,7 @@ fn find_units_line(header: &SampledRow, data_rows: &[SampledRow]) -> Option<u64>
 fn doubtful_title(rows: &[SampledRow]) -> Option<String> {
     let [first, second, ..] = rows else { return None };
     let [title] = &first.cells[..] else { return None };
-    let is_marked = second.line > first.line + 1 || title.starts_with(['#', '`']);
+    let is_marked = second.line > first.line + 1 || title.starts_with('#');
     (!is_marked).then(|| title.clone())
 }
 
@@ -214,35 +232,64 @@ fn declared_separator(start: &[u8]) -> Option<u8> {
         .then_some(*separator)
 }
 
-/// The separator by which most rows have equally many fields, and those rows.
-fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
-    let mut best: Option<(u8, Vec<SampledRow>)> = None;
-    let mut best_score: Option<(bool, usize)> = None;
+/// The separator by which most rows have equally many fields, and those rows. `width` is as for [`layout`].
+fn detect_separator(
+    start: &[u8],
+    is_truncated: bool,
+    width: Option<usize>,
+) -> Result<(u8, Vec<SampledRow>), TableError> {
+    let mut candidates = Vec::new();
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
         let Ok(rows) = sample_rows(start, separator, is_truncated) else {
             continue;
         };
-        // A separator that is not in the first row and leaves stray quotes probably occurs inside quoted text.
-        let is_plausible = rows.first().is_some_and(|row| row.cells.len() > 1)
-            || !rows.iter().any(|row| row.has_stray_quote);
-        let consistency = separator_score(&rows);
-        // Plausibility counts first, then consistency.
-        let score = (is_plausible, consistency);
-        if consistency > 0 && best_score.is_none_or(|so_far| score > so_far) {
-            best_score = Some(score);
-            best = Some((separator, rows));
+        let fit = Fit {
+            is_plausible: rows.first().is_some_and(|row| row.cells.len() > 1)
+                || !rows.iter().any(|row| row.has_stray_quote),
+            keeps_quotes_paired: !rows.iter().any(|row| row.has_unpaired_quote),
+            gives_named_columns: rows.iter().all(|row| Some(row.cells.len()) == width),
+            consistency: separator_score(&rows),
+        };
+        if fit.consistency > 0 {
+            candidates.push((fit, separator, rows));
         }
     }
-    match best {
-        Some(best) => Ok(best),
+
+    // The sort is stable, so a tie keeps the order of preference.
+    candidates.sort_by_key(|(fit, ..)| std::cmp::Reverse(*fit));
+    // With a header, the wrong choice would show as unknown columns. Without one, nothing would. Only tabs are rare in text.
+    if let [(fit, first, rows), (next_fit, second, _), ..] = &candidates[..]
+        && fit.gives_named_columns
+        && fit == next_fit
+        && *first != b'\t'
+    {
+        let (first, second) = (char::from(*first), char::from(*second));
+        let message = format!("the cells may be separated by `{first}` or by `{second}`");
+        let help = format!("write `sep={first}` or `sep={second}` as the first line");
+        return Err(TableError::new(message, help).at_line(rows[0].line));
+    }
+    match candidates.into_iter().next() {
+        Some((_, separator, rows)) => Ok((separator, rows)),
         None => Ok((NO_SEPARATOR, sample_rows(start, NO_SEPARATOR, is_truncated)?)),
     }
+}
+
+/// How well a separator fits a file. An earlier field counts more than all later ones.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Fit {
+    /// A separator that is not in the first row and leaves stray quotes probably occurs inside quoted text.
+    is_plausible: bool,
+    keeps_quotes_paired: bool,
+    /// Every row has as many cells as the user has named columns.
+    gives_named_columns: bool,
+    consistency: usize,
 }
 
 /// Scores a separator by how many rows have the most common field count. 0 unless that count is above 1 and most rows have it
 /// from its first occurrence on.
 fn separator_score(rows: &[SampledRow]) -> usize {
+    let rows: Vec<&SampledRow> = rows.iter().filter(|row| !row.is_rule).collect();
     let mut rows_by_width = BTreeMap::<usize, usize>::new();
     for width in rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1) {
         *rows_by_width.entry(width).or_default() += 1;
@@ -264,7 +311,7 @@ fn separator_score(rows: &[SampledRow]) -> usize {
     }
 }
 
-/// The rows of the beginning that are not empty; the last is left out if it may be cut.
+/// The rows of the beginning, without empty ones and frames; the last is left out if it may be cut.
 fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<SampledRow>, TableError> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
@@ -277,14 +324,19 @@ fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<Sa
                     .map(|cell| String::from_utf8_lossy(cell).trim().to_owned());
                 let cells = cells.collect();
                 records.quoted_lengths(&mut quoted_lengths);
-                let mut fields = record.iter().zip(&quoted_lengths);
-                let has_stray_quote = fields.any(|(field, quoted_length)| {
-                    field.iter().skip(*quoted_length).any(|byte| *byte == b'"')
+                let has_quotes = !quoted_lengths.is_empty();
+                if !has_quotes && record.len() == 1 && is_frame(&record[0]) {
+                    continue;
+                }
+                let mut stray_quotes = record.iter().zip(&quoted_lengths).map(|(field, quoted_length)| {
+                    memchr::memchr_iter(b'"', field.get(*quoted_length..).unwrap_or_default()).count()
                 });
                 rows.push(SampledRow {
                     line,
                     cells,
-                    has_stray_quote,
+                    has_stray_quote: stray_quotes.clone().any(|count| count > 0),
+                    has_unpaired_quote: stray_quotes.any(|count| count % 2 == 1),
+                    is_rule: !has_quotes && is_rule(record.iter()),
                 });
             }
             Ok(None) => break,

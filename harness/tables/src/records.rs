@@ -5,8 +5,7 @@ use std::io::{self, BufRead, Read};
 
 use csv::ByteRecord;
 
-use crate::decoded::unreadable;
-use crate::error::TableError;
+use crate::error::{TableError, unreadable};
 
 /// The longest record, in bytes. Without a limit, an unclosed quote would read the rest of the file into memory.
 const MAX_RECORD_BYTES: usize = 16 << 20;
@@ -29,6 +28,7 @@ impl<R: BufRead> Records<R> {
             is_at_line_start: true,
             is_after_carriage_return: false,
             record_line: None,
+            previous_record_end: 0,
             raw_record: Vec::new(),
             pending_sentinel: [b"\n", END_SENTINEL, b"\n"].concat(),
         };
@@ -44,6 +44,7 @@ impl<R: BufRead> Records<R> {
     pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, TableError> {
         let lines = self.reader.get_mut();
         lines.record_line = None;
+        lines.previous_record_end = lines.line;
         lines.raw_record.clear();
         let read = self.reader.read_byte_record(record);
         let line = self
@@ -71,6 +72,12 @@ impl<R: BufRead> Records<R> {
                 other => Err(TableError::new(format!("{other:?}"), "").at_line(line)),
             },
         }
+    }
+
+    /// Whether an empty line stands above the last record.
+    pub(crate) fn is_below_empty_line(&self) -> bool {
+        let lines = self.reader.get_ref();
+        lines.record_line > Some(lines.previous_record_end + 1)
     }
 
     /// For each field of the last record, how many bytes at its start stood within quotes, which `csv` does not tell. Empty if
@@ -191,6 +198,8 @@ struct Lines<R> {
     is_after_carriage_return: bool,
     /// The first line since the record began that is not empty.
     record_line: Option<u64>,
+    /// The last line of the record before this one.
+    previous_record_end: u64,
     /// What was handed on since the record began.
     raw_record: Vec<u8>,
     /// The bytes of the end sentinel that have not been passed on yet.

@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 
 use csv::ByteRecord;
-use encoding_rs::Encoding;
 
-use crate::encoding::decode_utf8_or_code_page;
 use crate::error::{TableError, quoted};
 use crate::number::{Decimals, Reading, reading};
 use crate::records::trimmed;
+use crate::text::not_text;
 
 /// A row that owns its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +41,6 @@ pub struct Record<'t> {
     pub(crate) fields: &'t ByteRecord,
     pub(crate) headers: &'t [String],
     pub(crate) file: Option<&'t str>,
-    pub(crate) declared_code_page: Option<&'static Encoding>,
     pub(crate) decimals: Decimals,
     /// For each field, how many bytes at its start were quoted; none in JSON Lines, where all are.
     pub(crate) quoted_lengths: Option<&'t [usize]>,
@@ -72,7 +70,7 @@ impl<'t> Record<'t> {
     /// The text of a field, without the blanks around it unless they are quoted.
     ///
     /// # Errors
-    /// If its encoding cannot be known.
+    /// If it is not UTF-8.
     pub fn text(&self, column: usize) -> Result<Cow<'t, str>, TableError> {
         let field = self.fields.get(column).unwrap_or_default();
         let quoted_length = match self.quoted_lengths {
@@ -83,8 +81,10 @@ impl<'t> Record<'t> {
     }
 
     fn decode(&self, column: usize, bytes: &'t [u8]) -> Result<Cow<'t, str>, TableError> {
-        decode_utf8_or_code_page(bytes, self.declared_code_page)
-            .map_err(|problem| self.problem(column, problem.message, problem.help))
+        str::from_utf8(bytes).map(Cow::Borrowed).map_err(|_| {
+            let TableError { message, help, .. } = not_text();
+            self.problem(column, message, help)
+        })
     }
 
     /// The number in a field.

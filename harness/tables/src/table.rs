@@ -2,21 +2,25 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{BufRead, Cursor, Read};
+use std::io::{BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
 use csv::ByteRecord;
-use encoding_rs::Encoding;
 
 use crate::annotations::Annotations;
-use crate::decoded::{Source, decoded, unreadable};
-use crate::encoding::decode_utf8_or_code_page;
-use crate::error::{TableError, quoted};
+use crate::decoration::{is_frame, is_rule};
+use crate::error::{TableError, quoted, unreadable};
 use crate::json_lines::{Columns, MAX_OBJECT_BYTES, Objects, is_json};
 use crate::layout::layout;
 use crate::number::Decimals;
 use crate::records::Records;
 use crate::row::{JsonType, Record, Row};
+use crate::text::{not_text, refuse_nul, stream};
+
+type Source = Box<dyn BufRead + Send>;
+
+/// The size of each read.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Bytes of a file that are used to detect its layout.
 const LAYOUT_SAMPLE_BYTES: u64 = 256 << 10;
@@ -34,8 +38,12 @@ const MAX_LISTED_COLUMNS: usize = 20;
 pub struct Table {
     file: Option<String>,
     headers: Vec<String>,
-    /// The code page that the file declares.
-    declared: Option<&'static Encoding>,
+    /// Whether `headers` are a row of the file.
+    has_header_row: bool,
+    /// Whether it is drawn with rules, as by psql or in Markdown.
+    is_drawn: bool,
+    /// Whether the file is UTF-16, in which U+FFFD stands for what did not decode.
+    is_utf16: bool,
     decimals: Decimals,
     rows: Rows,
     /// The row that was read last.
@@ -108,25 +116,30 @@ impl Table {
         Ok(())
     }
 
-    /// Detects the encoding and format from the start of the file, and reads up to the first row of data.
+    /// Detects the format from the start of the file, and reads up to the first row of data.
     fn read_header(
         source: impl Read + Send + 'static,
         name: Option<&str>,
         columns: &[String],
     ) -> Result<Self, TableError> {
-        let (mut source, declared) = decoded(source)?;
+        let mut source = BufReader::new(source);
+        let is_utf16 = matches!(source.fill_buf().map_err(unreadable)?, [0xfe | 0xff, ..]);
+        let mut source = BufReader::with_capacity(CHUNK_BYTES, stream(source));
         let mut sample = Vec::new();
         source
             .by_ref()
             .take(LAYOUT_SAMPLE_BYTES)
             .read_to_end(&mut sample)
             .map_err(unreadable)?;
+        refuse_nul(&sample)?;
         let is_truncated = sample.len() as u64 == LAYOUT_SAMPLE_BYTES;
 
         let new_table = |headers, decimals, rows| Self {
             file: name.map(str::to_owned),
             headers,
-            declared,
+            has_header_row: false,
+            is_drawn: false,
+            is_utf16,
             decimals,
             rows,
             record: ByteRecord::new(),
@@ -171,19 +184,20 @@ impl Table {
             }
         }
         if !columns.is_empty() {
-            return Ok(new_table(
-                columns.to_vec(),
-                layout.decimals,
-                Rows::Separated(records),
-            ));
+            return Ok(Self {
+                is_drawn: layout.is_drawn,
+                ..new_table(columns.to_vec(), layout.decimals, Rows::Separated(records))
+            });
         }
 
-        let decode_name = |cell| match decode_utf8_or_code_page(cell, declared) {
+        let decode_name = |cell| match str::from_utf8(cell) {
             Ok(name) => Ok(name.trim().to_owned()),
-            Err(problem) => Err(problem.at_line(layout.header_line)),
+            Err(_) => Err(not_text().at_line(layout.header_line)),
         };
         let headers = header.iter().map(decode_name).collect::<Result<_, _>>()?;
         Ok(Self {
+            has_header_row: true,
+            is_drawn: layout.is_drawn,
             doubtful_title: layout.doubtful_title,
             annotations: Annotations::with_units(layout.units_line),
             ..new_table(headers, layout.decimals, Rows::Separated(records))
@@ -196,11 +210,13 @@ impl Table {
         self.doubtful_title.as_deref()
     }
 
-    /// The rows that seem to give units or totals instead of data. Complete once all rows are read.
-    pub fn warnings(&self) -> impl Iterator<Item = TableError> {
-        self.annotations
-            .warnings()
-            .map(|warning| warning.in_file(self.file()))
+    /// For a caller that takes every row as data, after it has read them all.
+    ///
+    /// # Errors
+    /// If a row seems to give units or totals, or to be a note.
+    pub fn require_only_data(&self) -> Result<(), TableError> {
+        let problem = self.annotations.problem();
+        problem.map_or(Ok(()), |problem| Err(problem.in_file(self.file())))
     }
 
     /// What the file is called in messages.
@@ -273,7 +289,14 @@ impl Table {
         if self.ended {
             return Ok(None);
         }
-        let line = self.read_record();
+        let line = self.read_record().and_then(|line| match line {
+            Some(line)
+                if self.is_utf16 && String::from_utf8_lossy(self.record.as_slice()).contains('\u{fffd}') =>
+            {
+                Err(not_text().at_line(line))
+            }
+            _ => Ok(line),
+        });
         self.ended = !matches!(line, Ok(Some(_)));
         let line = line.map_err(|problem| problem.in_file(self.file.as_deref()))?;
         Ok(line.map(|line| Record {
@@ -281,7 +304,6 @@ impl Table {
             fields: &self.record,
             headers: &self.headers,
             file: self.file.as_deref(),
-            declared_code_page: self.declared,
             decimals: self.decimals,
             quoted_lengths: matches!(self.rows, Rows::Separated(_)).then_some(self.quoted_lengths.as_slice()),
         }))
@@ -289,6 +311,7 @@ impl Table {
 
     /// Reads the next row into `self.record`, and returns its line number.
     fn read_record(&mut self) -> Result<Option<u64>, TableError> {
+        let mut is_below_gap = false;
         match &mut self.rows {
             Rows::Objects(objects, columns) => {
                 let Some((line, entries)) = objects.next()? else {
@@ -303,31 +326,57 @@ impl Table {
                 let Some(line) = records.next(&mut self.record)? else {
                     return Ok(None);
                 };
-                let is_empty = |field: &[u8]| field.trim_ascii().is_empty();
-                if !self.record.iter().skip(self.headers.len()).all(is_empty) {
-                    let (has, wanted) = (self.record.len(), self.headers.len());
-                    let message = format!("this row has {has} fields, and there are names for {wanted}");
-                    return Err(TableError::new(
-                        message,
-                        "put a text that has a separator in it into quotes",
-                    )
-                    .at_line(line));
-                }
-                // A table that was copied from Markdown ends with a fence.
-                let is_fence = self.record.len() == 1 && self.record[0].trim_ascii() == b"```";
                 records.quoted_lengths(&mut self.quoted_lengths);
+                is_below_gap |= records.is_below_empty_line();
+                let is_decoration = (self.record.len() == 1 && is_frame(&self.record[0]))
+                    || (self.is_drawn && is_rule(self.record.iter()));
+                let is_blank =
+                    self.record.iter().all(is_empty) && self.quoted_lengths.iter().all(|length| *length == 0);
+                if is_blank || (is_decoration && self.quoted_lengths.is_empty()) {
+                    is_below_gap = true;
+                    continue;
+                }
+
                 records
                     .restore_literal_quotes(&mut self.record)
                     .map_err(|problem| problem.at_line(line))?;
-                let is_blank =
-                    self.record.iter().all(is_empty) && self.quoted_lengths.iter().all(|length| *length == 0);
-                if !is_fence && !is_blank {
-                    self.annotations.observe(line, &self.record);
-                    return Ok(Some(line));
+                self.check_row().map_err(|problem| problem.at_line(line))?;
+                self.annotations.observe(line, &self.record);
+                if self.headers.iter().rposition(|name| !name.is_empty()) > Some(0) {
+                    self.annotations.look_for_note(line, &self.record, is_below_gap);
                 }
+                return Ok(Some(line));
             },
         }
     }
+
+    /// Refuses `self.record` if it does not fit the header, or repeats it.
+    fn check_row(&self) -> Result<(), TableError> {
+        let (has, wanted) = (self.record.len(), self.headers.len());
+        // A drawn table is not padded, so there even an empty field too many shows a `|` within a cell.
+        if !self.record.iter().skip(wanted).all(is_empty) || (self.is_drawn && has > wanted) {
+            return Err(TableError::new(
+                format!("this row has {has} fields, and there are names for {wanted}"),
+                "put a text that has a separator in it into quotes",
+            ));
+        }
+        // The second of two joined files keeps its byte order mark, and with it the quotes of its first cell.
+        let is_name = |(cell, name): (&[u8], &String)| match cell.strip_prefix("\u{feff}".as_bytes()) {
+            Some([b'"', cell @ .., b'"'] | cell) => cell == name.as_bytes(),
+            None => cell.trim_ascii() == name.as_bytes(),
+        };
+        if self.has_header_row && has == wanted && self.record.iter().zip(&self.headers).all(is_name) {
+            return Err(TableError::new(
+                "this row repeats the header, as where two files were joined",
+                "remove it, or if it is data, rename a column",
+            ));
+        }
+        Ok(())
+    }
+}
+
+fn is_empty(field: &[u8]) -> bool {
+    field.trim_ascii().is_empty()
 }
 
 impl Iterator for Table {

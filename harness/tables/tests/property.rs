@@ -1,15 +1,18 @@
 //! Whatever a table holds and however it is saved, it is read back; whatever bytes come, they end in rows or a problem.
+#![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 use std::io::Cursor;
 
+use csv::{QuoteStyle, Terminator, WriterBuilder};
 use proptest::prelude::*;
-use proptest::test_runner::Config;
+use proptest::test_runner::{Config, RngSeed};
 use tally_tables::{Table, text};
 
 /// The same cases every time, and few enough for every run.
 fn config() -> Config {
     Config {
-        cases: 200,
+        cases: 500,
+        rng_seed: RngSeed::Fixed(4180),
         failure_persistence: None,
         ..Config::default()
     }
@@ -22,27 +25,46 @@ fn rows(bytes: Vec<u8>) -> Result<Vec<Vec<String>>, String> {
         .map_err(|problem| problem.to_string())
 }
 
-/// A table as one of many programs saves it.
-fn saved(rows: &[Vec<String>], separator: char, end: &str, title: bool, encoding: u8) -> Vec<u8> {
-    let quoted = |cell: &String| {
-        let plain = !cell.contains(['"', ',', ';', '|', '\t', '\n', ' ']);
-        if plain {
-            cell.clone()
+/// Rows of two to four cells. The writer does not quote a cell for its blanks, so none are at the ends.
+fn cells() -> impl Strategy<Value = Vec<Vec<String>>> {
+    let cell = "[a-z\u{e4}\u{20ac}\"][a-c0-9 ,;\"\n|\u{e4}]{0,8}[a-z\"]";
+    (2..5_usize).prop_flat_map(move |width| prop::collection::vec(prop::collection::vec(cell, width), 1..8))
+}
+
+/// The settings of the `csv` library's writer: the separator, and whether it writes CRLF and quotes every cell.
+fn dialect() -> impl Strategy<Value = (u8, bool, bool)> {
+    (
+        prop::sample::select(b",;\t|".to_vec()),
+        any::<bool>(),
+        any::<bool>(),
+    )
+}
+
+fn written(rows: &[Vec<String>], (separator, is_crlf, quotes_all): (u8, bool, bool)) -> String {
+    let mut writer = WriterBuilder::new()
+        .delimiter(separator)
+        .terminator(if is_crlf {
+            Terminator::CRLF
         } else {
-            format!("\"{}\"", cell.replace('"', "\"\""))
-        }
-    };
-    let line = |row: &Vec<String>| {
-        row.iter()
-            .map(quoted)
-            .collect::<Vec<_>>()
-            .join(&separator.to_string())
-    };
-    let mut lines: Vec<String> = rows.iter().map(line).collect();
-    if title {
-        lines.insert(0, format!("A title{}{end}", separator.to_string().repeat(2)));
+            Terminator::Any(b'\n')
+        })
+        .quote_style(if quotes_all {
+            QuoteStyle::Always
+        } else {
+            QuoteStyle::Necessary
+        })
+        .from_writer(Vec::new());
+    for row in rows {
+        writer.write_record(row).unwrap();
     }
-    let text = lines.join(end) + end;
+    String::from_utf8(writer.into_inner().unwrap()).unwrap()
+}
+
+fn names(width: usize) -> Vec<String> {
+    (0..width).map(|column| format!("name_{column}")).collect()
+}
+
+fn saved(text: String, encoding: u8) -> Vec<u8> {
     let marked = format!("\u{feff}{text}");
     match encoding {
         0 => text.into_bytes(),
@@ -56,17 +78,26 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn tables_are_read_back(
-        cells in prop::collection::vec(prop::array::uniform3(" ?[a-z\u{e4}\u{20ac}\"][a-z0-9 ,;\"\n|\u{e4}]{0,8}[a-z\" \n]"), 1..8),
-        separator in prop::sample::select(vec![',', ';', '\t', '|']),
-        end in prop::sample::select(vec!["\n", "\r\n"]),
-        title: bool,
-        encoding in 0_u8..4,
-    ) {
-        let mut all = vec![["name", "city", "note"].map(str::to_owned).to_vec()];
-        all.extend(cells.iter().map(|row| row.to_vec()));
-        let read = rows(saved(&all, separator, end, title, encoding));
-        prop_assert_eq!(read.as_deref(), Ok(&all[1..]));
+    fn what_a_csv_writer_wrote_is_read_back(cells in cells(), dialect in dialect(), has_title: bool, encoding in 0_u8..4) {
+        let width = cells[0].len();
+        let mut title = vec![String::new(); width];
+        title[0] = "A title".to_owned();
+        let above = has_title.then_some(title).into_iter().chain([names(width)]);
+        let text = written(&above.chain(cells.clone()).collect::<Vec<_>>(), dialect);
+        prop_assert_eq!(rows(saved(text.clone(), encoding)), Ok(cells), "{}", text);
+    }
+
+    #[test]
+    fn a_table_without_a_header_is_read_back_or_called_ambiguous(cells in cells(), dialect in dialect()) {
+        let (file, text) = (tempfile::NamedTempFile::new().unwrap(), written(&cells, dialect));
+        std::fs::write(&file, &text).unwrap();
+        match Table::open_with(file.path(), &names(cells[0].len())) {
+            Ok(table) => prop_assert_eq!(table.map(|row| row.unwrap().fields).collect::<Vec<_>>(), cells, "{}", text),
+            Err(problem) => {
+                let quotes_all = dialect.2;
+                prop_assert!(!quotes_all && problem.help.contains("sep="), "{problem}: {text}");
+            }
+        }
     }
 
     /// A count is the same with thousands marked by blanks or apostrophes, with decimals of 0, and as a power of ten.

@@ -35,12 +35,10 @@ fn however_a_table_was_saved_its_rows_are_the_same() {
     assert_eq!(clean.len(), 2);
     assert_eq!(clean[1], (3, vec!["bob".into(), "Rome, old".into(), "7".into()]));
     let semicolons = "name;city;count\nann;Bern;363\nbob;Rome, old;7\n";
-    let saved: [Vec<u8>; 16] = [
+    let saved: [Vec<u8>; 14] = [
         format!("\u{feff}{CLEAN}").into(),
         utf_16(&format!("\u{feff}{CLEAN}"), u16::to_le_bytes),
         utf_16(&format!("\u{feff}{CLEAN}"), u16::to_be_bytes),
-        utf_16(CLEAN, u16::to_le_bytes),
-        utf_16(CLEAN, u16::to_be_bytes),
         CLEAN.replace('\n', "\r\n").into(),
         CLEAN.replace('\n', "\r").into(),
         semicolons.into(),
@@ -205,49 +203,41 @@ fn what_cannot_be_read_is_reported_with_its_place() {
         ),
         (b"1,2\n3,4\n", "line 1: the first row has numbers where the names"),
         (
-            b"PK\x03\x04....",
-            "a workbook or a ZIP archive, not text; save the sheet as `CSV UTF-8`",
+            b"PK\x03\x04\x14\0",
+            "it has NUL bytes; unpack an archive, and save a sheet or a text as UTF-8",
         ),
         (
             b"a,b\n1,Z\xfcrich\n",
-            "line 2, column `b`: this is not UTF-8 but in an older code page: `Z\\u{fc}rich` in windows-1252",
+            "line 2, column `b`: this is not UTF-8; save the file as UTF-8",
         ),
         (b"Gr\xf6\xdfe,b\n1,2\n", "line 1: this is not UTF-8"),
-        (
-            b"# coding: klingon\na,b\n1,2\n",
-            "line 1: no encoding is called `klingon`",
-        ),
-        (
-            b"\xff\xfea\0,\0b\0\n\0\x00\xd8",
-            "bytes that are not, or ends within a character",
-        ),
+        (b"{\"a\": 1}\n{\"a\": \"\xfc\"}\n", "line 2: this is not UTF-8"),
+        (b"\xff\xfea\0,\0b\0\n\0\x00\xd8", "line 2: this is not UTF-8"),
     ];
     for (bytes, message) in cases {
-        let error_of = error_of(bytes).replace('\u{fc}', "\\u{fc}");
+        let error_of = error_of(bytes);
         assert!(error_of.contains(message), "{message}\n{error_of}");
     }
 }
 
 #[test]
-fn a_text_is_read_in_the_encoding_it_is_in() {
-    let wanted = "name = \"Z\u{fc}rich \u{2013} 1\u{a0}km\"\n";
+fn a_text_is_utf_8_or_marked_utf_16() {
+    let wanted = "name = \"Z\u{fc}rich \u{2013} 1\u{a0}km \u{fffd}\"\n";
     assert_eq!(text(wanted.as_bytes()).unwrap(), wanted);
     assert_eq!(
         text(&utf_16(&format!("\u{feff}{wanted}"), u16::to_le_bytes)).unwrap(),
         wanted
     );
-    assert_eq!(text(&utf_16(wanted, u16::to_be_bytes)).unwrap(), wanted);
-    let declared = text(b"# -*- coding: latin-1 -*-\nname = \"Z\xfcrich\"\n").unwrap();
-    assert!(declared.ends_with("\"Z\u{fc}rich\"\n"));
     assert_eq!(text(b"a = 1\rb = 2\r").unwrap(), "a = 1\nb = 2\n");
-    // Every code page has the same dash there.
-    assert_eq!(text(b"1 \x96 2").unwrap(), "1 \u{2013} 2");
-    let problem = text(b"x = 1\nname = \"Z\xfcrich\"\n").unwrap_err();
-    assert_eq!(problem.line, Some(2));
-    assert!(
-        problem.message.contains("`Z\u{44c}rich` in windows-1251")
-            || problem.message.contains("windows-1252")
-    );
+    for (bytes, line) in [
+        (&b"# coding: latin-1\nname = \"Z\xfcrich\"\n"[..], 2),
+        (b"\xff\xfea\0\n\0\n\0\x00\xd8", 3),
+        (&utf_16("a = 1", u16::to_be_bytes), 1),
+    ] {
+        let problem = text(bytes).unwrap_err();
+        assert_eq!(problem.line, Some(line), "{problem}");
+        assert!(problem.help.contains("as UTF-8"), "{problem}");
+    }
 }
 
 #[test]
@@ -345,32 +335,45 @@ fn a_short_header_is_not_taken_for_a_title() {
 }
 
 #[test]
-fn a_row_of_units_or_of_totals_is_read_with_a_warning() {
-    let warnings_of = |text: &str| {
+fn units_totals_and_notes_are_not_taken_for_data() {
+    let problem_of = |text: &str| {
         let mut table = open(text).unwrap();
         assert!(table.by_ref().map(Result::unwrap).count() >= 3, "{text}");
-        table
-            .warnings()
-            .map(|warning| warning.to_string())
-            .collect::<String>()
+        let problem = table.require_only_data().err();
+        problem.map_or_else(String::new, |problem| problem.to_string())
     };
     let (header, rows) = ("item,mass,price\n", "tea,2,3.5\nrice,5,1\n");
     for units in [",kg,EUR", "-,(lb),[$]", ",-,-"] {
-        let warning = warnings_of(&format!("{header}{units}\n{rows}"));
+        let problem = problem_of(&format!("{header}{units}\n{rows}"));
         assert!(
-            warning.contains("line 2: this row seems to give the units"),
-            "{warning}"
+            problem.contains("line 2: this row seems to give the units"),
+            "{problem}"
         );
     }
     for totals in ["Total,7,4.5", "SUM:,,4.5\n\nSource: the shop"] {
-        let warning = warnings_of(&format!("{header}{rows}{totals}\n"));
+        let problem = problem_of(&format!("{header}{rows}{totals}\n"));
         assert!(
-            warning.contains("line 4: the last row seems to give the totals"),
-            "{warning}"
+            problem.contains("line 4: the last row seems to give the totals"),
+            "{problem}"
         );
+    }
+    for (note, line) in [
+        ("Source: the shop", 4),
+        (",,\nSource: the shop,,", 5),
+        ("\nNotes,,\nnone,,", 5),
+    ] {
+        for end in ["\n", "\r\n"] {
+            let problem = problem_of(&format!("{header}{rows}{note}\n").replace('\n', end));
+            assert!(
+                problem.contains(&format!("line {line}: ")) && problem.contains("a note"),
+                "{problem}"
+            );
+        }
     }
 
     for data in [
+        format!("{header}{rows}salt,,\n").replace('\n', "\r\n"),
+        format!("{header}\nsalt,,\n{rows}"),
         format!("{header}salt,kg,-\n{rows}"),
         format!("{header}total,1,1\n{rows}"),
         format!("{header}{rows}total,none,1\n"),
@@ -378,7 +381,7 @@ fn a_row_of_units_or_of_totals_is_read_with_a_warning() {
         "size,shape\ns,-\nm,round\nl,flat\n".to_owned(),
         "word\nsum\nkg\ntotal\n".to_owned(),
     ] {
-        assert_eq!(warnings_of(&data), "", "{data}");
+        assert_eq!(problem_of(&data), "", "{data}");
     }
 }
 
@@ -407,4 +410,68 @@ fn a_key_may_first_appear_late_in_a_file() {
     let mut table = open(format!("{{\"a\": \"{}\"}}\n{{\"b\": 1}}\n", "x".repeat(300_000))).unwrap();
     assert_eq!(table.nth(1).unwrap().unwrap().fields, ["", "1"]);
     assert_eq!(table.headers(), ["a", "b"]);
+}
+
+#[test]
+fn the_decoration_of_a_tool_is_skipped() {
+    for text in [
+        " user | pw \n------+----\n ann  | a\n(1 row)\n\n",
+        "user|pw\nann|a\n(1 row)\n",
+        " user \n------\n ann\n(1 row)\n",
+        "+------+\n| user |\n+------+\n| ann  |\n+------+\n1 row in set (0.00 sec)\n",
+        "user,pw\n----,--\nann,a\n\n(1 rows affected)\n",
+        "Users\n\n| user | pw |\n|:-:|---|\n| ann | a |\n",
+        "#TYPE System.Management.Automation.PSCustomObject\r\n\"user\"\r\n\"ann\"\r\n",
+        "# made up\nuser\nann\n",
+        "Users of the shop\n\nuser\nann\n",
+    ] {
+        let mut table = open(text).unwrap();
+        let column = table.column("user").expect(text);
+        let users: Vec<_> = table
+            .by_ref()
+            .map(|row| row.unwrap().fields.remove(column))
+            .collect();
+        assert_eq!(users, ["ann"], "{text}");
+        assert_eq!(table.require_only_data(), Ok(()), "{text}");
+    }
+    // Dashes among the rows, and anything in quotes, are data.
+    assert_eq!(read("a,b\n1,x\n--,--\n").unwrap().len(), 2);
+    assert_eq!(read("a\n\"---\"\n\"(2 rows)\"\n").unwrap().len(), 2);
+    assert!(error_of("| a | b |\n|--|--|\n| x\\|y | z |\n").contains("line 3: this row has 5 fields"));
+}
+
+/// `user,password` may be an account as well as a second header.
+#[test]
+fn a_repeated_header_is_neither_sent_nor_dropped() {
+    for second in [
+        "user,password",
+        "\u{feff}user,password",
+        "\u{feff}\"user\",\"password\"",
+    ] {
+        let problem = error_of(format!("user,password\nann,a\n{second}\nbob,b\n"));
+        assert!(
+            problem.contains("line 3: this row repeats the header"),
+            "{problem}"
+        );
+    }
+}
+
+#[test]
+fn without_a_header_the_separator_is_certain_or_asked_for() {
+    let first_cell = |text: &str| {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        let mut table = Table::open_with(file.path(), &["user", "agent"].map(str::to_owned))?;
+        table.next().unwrap().map(|mut row| row.fields.remove(0))
+    };
+    for text in [
+        "ann,\"Mozilla (X11; Linux)\"\n",
+        "ann,Mozilla (X11; Linux; rv:1)\n",
+        "sep=,\nann,Mozilla (X11; Linux)\n",
+        "ann\tRome, old\n",
+    ] {
+        assert_eq!(first_cell(text).as_deref(), Ok("ann"), "{text}");
+    }
+    let problem = first_cell("ann,Mozilla (X11; Linux)\n").unwrap_err();
+    assert_eq!(problem.help, "write `sep=;` or `sep=,` as the first line");
 }

@@ -18,9 +18,13 @@ pub fn unsupported_format(file_start: &str) -> Option<(&'static str, &'static st
     if super::is_har(file_start) && file_start.contains("\"entries\"") {
         return None;
     }
-    let name_and_advice = if is_json_with(&["\"openapi\"", "\"swagger\""])
-        || has_line_starting(&["openapi:", "swagger:"])
-    {
+    // Playwright saves a recording as `.har.zip`.
+    let name_and_advice = if file_start.starts_with("PK\x03\x04") {
+        (
+            "a workbook or a ZIP archive",
+            "unpack it, or save the sheet as `CSV UTF-8`",
+        )
+    } else if is_json_with(&["\"openapi\"", "\"swagger\""]) || has_line_starting(&["openapi:", "swagger:"]) {
         ("an OpenAPI description", EXPORT_ADVICE)
     } else if is_json_with(&["\"_postman_id\"", "schema.getpostman.com", "schema.postman.com"]) {
         ("a Postman collection", EXPORT_ADVICE)

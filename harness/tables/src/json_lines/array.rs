@@ -3,8 +3,7 @@
 use std::io::{BufRead, Read as _};
 
 use super::MAX_OBJECT_BYTES;
-use crate::decoded::unreadable;
-use crate::error::TableError;
+use crate::error::{TableError, unreadable};
 
 /// Where the reader is: before the opening bracket, among the elements (objects, or strings and numbers), or after the
 /// closing bracket.
