@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::mock_server::{MockServer, response};
-use super::program::{Sandbox, service_turn};
+use super::program::{Sandbox, installed, service_turn};
 use super::scenarios::{line, parts, run};
 
 const CASES: usize = 40;
@@ -300,6 +300,35 @@ fn once_sends_every_target_unchanged() {
     }
 }
 
+#[test]
+fn a_targets_file_runs_as_it_does_in_vegeta() {
+    let (sandbox, (server, origin)) = (Sandbox::new(), server());
+    std::fs::create_dir(sandbox.path("load")).unwrap();
+    sandbox.write("load/body.txt", "lamp");
+    let url = origin.replace("://", "://ann:a%40b@");
+    sandbox.write("load/targets.txt", &format!("POST {url}/x\n@./load/body.txt\n"));
+    let flags = [
+        "--targets",
+        "load/targets.txt",
+        "-H",
+        "x-note: all",
+        "--out",
+        "e.toml",
+    ];
+    sandbox
+        .tally(&[&["load", &origin], &flags[..]].concat())
+        .expect(0);
+    let _turn = service_turn();
+    sandbox.tally(&["run", "e.toml", "--once"]).expect_of_run(0);
+    let request = server.requests().pop().unwrap();
+    assert_eq!(parts(&request), ("POST", "/x", "lamp"));
+    assert_eq!(line(&request, "x-note: "), "all");
+    assert_eq!(
+        line(&request, "Authorization: Basic "),
+        STANDARD.encode("ann:a@b")
+    );
+}
+
 fn har(origin: &str, cases: &[Case]) -> String {
     let entry = |case: &Case| {
         let request = json!({
@@ -339,6 +368,73 @@ fn imported_requests_arrive_unchanged() {
             let _turn = service_turn();
             sandbox.tally(&["run", &experiment, "--once"]).expect_of_run(0);
             assert_arrived(&server, &cases, &format!("seed {seed}, {file}"));
+        }
+    }
+}
+
+/// `text` as one word of bash, each piece quoted in another way.
+fn shell_word(random: &mut ChaCha8Rng, text: &str) -> String {
+    let characters: Vec<char> = text.chars().collect();
+    let length = random.random_range(1..9);
+    let quoted = |piece: &[char]| {
+        let escaped = |special: &str| -> String {
+            let escape = |c: &char| format!("{}{c}", if special.contains(*c) { "\\" } else { "" });
+            piece.iter().map(escape).collect()
+        };
+        match random.random_range(0..4) {
+            0 => format!("\"{}\"", escaped("\"\\$`")),
+            1 => format!("$'{}'", escaped("\\'").replace('\n', "\\n")),
+            2 if !piece.contains(&'\n') => piece.iter().flat_map(|c| ['\\', *c]).collect(),
+            _ => format!("'{}'", escaped("").replace('\'', r"'\''")),
+        }
+    };
+    characters.chunks(length).map(quoted).collect()
+}
+
+#[test]
+fn an_imported_command_sends_what_bash_and_curl_send() {
+    if !installed(&["bash", "curl"]) {
+        return;
+    }
+    for seed in seeds() {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let (sandbox, (server, origin)) = (Sandbox::new(), server());
+        let mut script = String::new();
+        for (index, case) in cases(seed, Dots::Without).iter().enumerate() {
+            let file = format!("@{}", sandbox.write(&format!("body{index}"), &case.body));
+            // The import takes CRLF in a script for the line ending of Windows.
+            let text = format!(
+                "{}{}",
+                case.body.replace('\r', ""),
+                some(random, &[" ^\"a", "\n```\n"])
+            );
+            let (flag, data) = *[("--data-raw", &text), ("-d", &file), ("--data-binary", &file)]
+                .choose(random)
+                .unwrap();
+            let [url, header, data] = [
+                &format!("{origin}{}", case.target),
+                &format!("x-note: {}", case.header),
+                data,
+            ]
+            .map(|text| shell_word(random, text));
+            script.push_str(&format!(
+                "curl -sS --globoff {url} \\\n  -H {header} {flag} {data}\n"
+            ));
+        }
+        let file = sandbox.write("commands.sh", &script);
+        let bash = std::process::Command::new("bash")
+            .arg(&file)
+            .env("no_proxy", "*")
+            .status();
+        assert!(bash.unwrap().success(), "seed {seed}");
+
+        let experiment = sandbox.write("imported.toml", &sandbox.tally(&["import", &file]).expect(0).out);
+        let _turn = service_turn();
+        sandbox.tally(&["run", &experiment, "--once"]).expect_of_run(0);
+        let sent = received(&server, "POST");
+        assert_eq!(sent.len(), 2 * CASES, "seed {seed}");
+        for (by_curl, by_tally) in sent.iter().zip(&sent[CASES..]) {
+            assert_eq!(by_tally, by_curl, "seed {seed}");
         }
     }
 }

@@ -71,7 +71,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "FILE", help_heading = "Request")]
     pub(crate) data: Option<PathBuf>,
     /// A vegeta targets file, whose requests are sent round-robin; URL then gives only the host.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["method", "headers", "body", "data"], help_heading = "Request")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["method", "body", "data"], help_heading = "Request")]
     pub(crate) targets: Option<PathBuf>,
     /// gRPC: the service's `.proto` file, or a set of descriptors from `protoc` or `buf`. The body is then the message as JSON.
     #[arg(long, alias = "protoset", value_name = "FILE", conflicts_with_all = ["method", "targets"], help_heading = "Request")]
@@ -288,7 +288,25 @@ fn target_table(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
             put(key, absolute_path(file)?);
         }
     }
+    let headers = headers(
+        args.headers
+            .iter()
+            .filter(|flag| is_for_every_request(args, flag)),
+    )?;
+    if !headers.is_empty() {
+        put("headers", Value::Table(headers));
+    }
     Ok(Value::Table(target))
+}
+
+/// Whether the header of a `-H` flag belongs to `[target]`, so that it reaches the requests of `--targets`, or a gRPC server's
+/// reflection. Reflection has no row, id or other value of a request.
+fn is_for_every_request(args: &Load, flag: &str) -> bool {
+    let is_constant = flag
+        .split("{{")
+        .skip(1)
+        .all(|placeholder| placeholder.trim_start().starts_with("env."));
+    args.targets.is_some() || (is_grpc_call(args) && args.proto.is_none() && is_constant)
 }
 
 /// Whether a gRPC method is called: the URL says so, or `--proto` is given.
@@ -337,7 +355,11 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
     };
     put("request", text(&format!("{method} {path}")));
 
-    let mut headers = headers(&args.headers)?;
+    let mut headers = headers(
+        args.headers
+            .iter()
+            .filter(|flag| !is_for_every_request(args, flag)),
+    )?;
     let has_content_type = headers
         .keys()
         .any(|name| name.eq_ignore_ascii_case("content-type"));
@@ -370,7 +392,7 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.
-fn headers(flags: &[String]) -> Result<Table, ProblemWithHelp> {
+fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
     let mut headers = Table::new();
     for flag in flags {
         let (name, value) = match (flag.split_once(':'), flag.trim_end().strip_suffix(';')) {

@@ -290,7 +290,10 @@ fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Resu
     let shown = path.display();
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
     let read_body = |name: &str| {
-        tally_tables::read_bytes(&folder.join(name), MAX_BODY).map_err(|problem| problem.to_string())
+        // vegeta looks from the working directory.
+        let places = [folder.join(name), name.into()];
+        let body_file = places.iter().find(|place| place.exists()).unwrap_or(&places[0]);
+        tally_tables::read_bytes(body_file, MAX_BODY).map_err(|problem| problem.to_string())
     };
 
     let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";

@@ -4,6 +4,7 @@
 
 mod parameter;
 mod sql;
+mod untyped;
 mod words;
 
 use serde::{Deserialize, Serialize};

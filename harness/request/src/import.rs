@@ -40,6 +40,8 @@ pub struct Imported {
     pub secrets: Vec<Secret>,
     /// Skipped entries, counted by reason.
     pub left_out: BTreeMap<&'static str, u32>,
+    /// Whether the browser seems to have saved the recording without `Authorization` and cookies.
+    pub is_sanitized: bool,
     /// curl's connection options.
     pub connection: ConnectionOptions,
 }
@@ -197,5 +199,23 @@ pub fn is_curl(text: &str) -> bool {
     let mut lines = text
         .lines()
         .map(|line| line.trim_start().trim_start_matches(['$', '>', '%', ' ']));
-    lines.any(|line| line.split(char::is_whitespace).next().is_some_and(curl::is_curl))
+    lines.any(|line| {
+        line.split(char::is_whitespace)
+            .next()
+            .is_some_and(is_curl_program)
+    })
+}
+
+/// Whether a word is the program's name, with or without its folder.
+fn is_curl_program(word: &str) -> bool {
+    let name = word.rsplit(['/', '\\']).next().unwrap_or(word);
+    matches!(name, "curl" | "curl.exe")
+}
+
+/// Whether a recorded text stands for bytes. Browsers write U+FFFD for those that are not UTF-8, or each byte as a character
+/// of Latin-1, which then includes control characters that no text has.
+fn is_binary(text: &str) -> bool {
+    let is_latin1 = !text.is_ascii() && text.chars().all(|c| c <= '\u{ff}');
+    text.contains(char::REPLACEMENT_CHARACTER)
+        || (is_latin1 && text.contains(|c: char| c.is_control() && !"\t\r\n".contains(c)))
 }

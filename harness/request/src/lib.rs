@@ -11,6 +11,7 @@
 )]
 
 mod cell;
+mod charset;
 mod check;
 mod command;
 mod cookies;

@@ -1,6 +1,7 @@
 //! Evaluates a JSONPath (RFC 9535) on a response. A *plain* path has only keys and indices, like `$.items[0].key`, and is
 //! followed directly in the JSON text. Any other path is evaluated by the library `serde_json_path`.
 
+mod exact;
 mod i_regexp;
 mod matching;
 mod syntax;
@@ -27,6 +28,8 @@ const MAX_DEPTH: usize = 8;
 #[derive(Debug)]
 pub(crate) enum PathError {
     TooDeep,
+    /// In a comparison or a call, the library finds nothing at such an index.
+    NegativeIndex,
     Syntax(serde_json_path::ParseError),
     /// It is invalid, and this valid path is probably what was meant.
     Misspelled(String),
@@ -39,6 +42,9 @@ impl fmt::Display for PathError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TooDeep => write!(f, "it is nested more than {MAX_DEPTH} levels deep"),
+            Self::NegativeIndex => f.write_str(
+                "a filter cannot have a negative index; for the last element, write `value(@.items[-1:])`",
+            ),
             Self::Syntax(why) => write!(f, "{why}; write `'$.items[0].key'`"),
             Self::Misspelled(path) => write!(
                 f,
@@ -58,6 +64,9 @@ impl fmt::Display for PathError {
 fn parse_query(text: &str) -> Result<JsonPath, PathError> {
     if syntax::nesting_depth(text) > MAX_DEPTH {
         return Err(PathError::TooDeep);
+    }
+    if syntax::has_negative_index_in_filter(text) {
+        return Err(PathError::NegativeIndex);
     }
     JsonPath::parse(&matching::with_checked_patterns(text)?).map_err(PathError::Syntax)
 }
@@ -135,9 +144,18 @@ impl Path {
         // only once, which keeps the cost linear in the number of matches.
         let mut arrays: HashMap<*const u8, Vec<Json<'a>>> = HashMap::new();
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
-        let tree = view.tree()?;
-        let matches = matching::within_limits(|| self.parsed.query_located(tree))
-            .map_err(|why| Unreadable::Undecided(format!("`{}`: {why}", self.text)))?;
+        let undecided = |why: &dyn fmt::Display| Unreadable::Undecided(format!("`{}`: {why}", self.text));
+        let separated = exact::may_compare(&self.text).then(|| exact::separated(&self.text, root.text()));
+        let copies: (JsonPath, serde_json::Value);
+        let (query, tree) = match separated.flatten() {
+            Some([path, json]) => {
+                let query = parse_query(&path).map_err(|why| undecided(&why))?;
+                copies = (query, serde_json::from_str(&json).map_err(|why| undecided(&why))?);
+                (&copies.0, &copies.1)
+            }
+            None => (&self.parsed, view.tree()?),
+        };
+        let matches = matching::within_limits(|| query.query_located(tree)).map_err(|why| undecided(&why))?;
         if matches.is_empty() && view.is_grpc_message() && root.text().contains(UNDECODED) {
             return Err(undecoded_error());
         }

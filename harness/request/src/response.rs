@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::charset::{self, BodyText};
 use crate::json::{Json, unquote_documents};
 use crate::schema::Call;
 use crate::scope::Values;
@@ -30,7 +31,7 @@ pub struct ResponseView<'a> {
     /// The gRPC call that this is the response to, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
-    /// The body as validated JSON text. Like `tree` and `with_embedded_json`, it is computed on first use.
+    /// The body as validated JSON text. Like `text`, `tree` and `with_embedded_json`, it is computed on first use.
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     /// The size of a body that was counted but not kept.
     pub discarded_bytes: Option<usize>,
@@ -38,6 +39,7 @@ pub struct ResponseView<'a> {
     pub is_stream: bool,
     /// Whether its media type is that of JSON Lines.
     pub is_json_lines: bool,
+    text: OnceCell<Result<BodyText<'a>, String>>,
     tree: OnceCell<Result<Value, Unreadable>>,
     with_embedded_json: OnceCell<Option<Box<Self>>>,
     /// The request and, if it was redirected, its final target. Both are needed for `response.url`.
@@ -110,6 +112,7 @@ impl<'a> ResponseView<'a> {
             call: None,
             took,
             json: OnceCell::new(),
+            text: OnceCell::new(),
             tree: OnceCell::new(),
             with_embedded_json: OnceCell::new(),
             source: None,
@@ -134,9 +137,13 @@ impl<'a> ResponseView<'a> {
         (self.headers)(name)
     }
 
-    /// The body as text for a message; empty if it cannot be decoded.
+    /// The body as text for a message; empty if it cannot be decompressed.
     pub fn text(&self) -> Cow<'_, str> {
-        crate::decode::lossy(self.content().unwrap_or_default())
+        match self.text_to_search("") {
+            Ok(text) => text.into(),
+            // Its secrets must still be found.
+            Err(_) => crate::decode::lossy(self.content().unwrap_or_default()),
+        }
     }
 
     /// Length of the decoded body in bytes; 0 if it cannot be decoded.
@@ -170,6 +177,30 @@ impl<'a> ResponseView<'a> {
             Some(_) => Ok(self.raw_json()?.text().as_bytes()),
             None => self.bytes(),
         }
+    }
+
+    /// [`Self::content`] as text, for a comparison with the text or pattern `wanted`.
+    pub(crate) fn text_to_search(&self, wanted: &str) -> Result<&str, Unreadable> {
+        if self.call.is_some() {
+            return Ok(self.raw_json()?.text());
+        }
+        let body = self.body_text()?;
+        if body.is_only_ascii_known && !wanted.is_ascii() {
+            let why = "the body is not UTF-8 and declares no charset, so it can be compared only with ASCII";
+            return Err(Unreadable::Undecided(why.to_owned()));
+        }
+        Ok(&body.text)
+    }
+
+    fn body_text(&self) -> Result<&BodyText<'a>, Unreadable> {
+        let decode = || {
+            charset::decode(
+                self.body.clone()?,
+                self.header("content-type").unwrap_or_default(),
+            )
+        };
+        let text = self.text.get_or_init(decode).as_ref();
+        text.map_err(|why| Unreadable::Undecided(why.clone()))
     }
 
     /// The body as JSON, validated once.
@@ -223,20 +254,26 @@ impl<'a> ResponseView<'a> {
             return Ok(message.to_string().into());
         }
         // RFC 8259, section 8.1, lets a parser ignore a byte order mark.
-        let text = String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes));
+        let (text, is_exact) = match str::from_utf8(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes)) {
+            // JSON is UTF-8 whatever its header says, unless it cannot be. No JSON has a NUL, but UTF-16 does.
+            Ok(text) if memchr::memchr(0, bytes).is_none() => (Cow::Borrowed(text), true),
+            _ => {
+                let text = self.body_text()?.text.clone();
+                let is_exact = !text.contains(char::REPLACEMENT_CHARACTER);
+                (text, is_exact)
+            }
+        };
         if self.is_stream && self.is_json_lines {
             let list = crate::events::lines_to_json(&text);
             return list.map(Cow::Owned).ok_or(Unreadable::NotJson);
         }
 
         if Json::parse(&text).is_some() {
-            // The lossy conversion copies the text only if it had to replace invalid UTF-8.
-            let is_utf8 = matches!(text, Cow::Borrowed(_));
-            if is_utf8 {
+            if is_exact {
                 Ok(text)
             } else {
                 Err(Unreadable::Undecided(
-                    "the body is JSON in an encoding other than UTF-8".to_owned(),
+                    "the body is JSON, but neither in UTF-8 nor in a charset that it declares".to_owned(),
                 ))
             }
         } else if self.is_json_lines

@@ -83,6 +83,24 @@ impl Files {
         imported.map(String::as_str).filter(|name| !self.has(name))
     }
 
+    /// Removes the imports of files that are missing. The schema can then be built unless it uses one of their types.
+    pub fn forget_missing(&mut self) {
+        let missing: Vec<String> = self.missing().map(str::to_owned).collect();
+        for file in &mut self.all {
+            // These lists are indices into `dependency`.
+            for indices in [&mut file.public_dependency, &mut file.weak_dependency] {
+                let kept = file
+                    .dependency
+                    .iter()
+                    .zip(0..)
+                    .filter(|(name, _)| !missing.contains(name));
+                let renumbered = kept.zip(0..).filter(|((_, old), _)| indices.contains(old));
+                *indices = renumbered.map(|(_, new)| new).collect();
+            }
+            file.dependency.retain(|name| !missing.contains(name));
+        }
+    }
+
     fn has(&self, name: &str) -> bool {
         self.all.iter().any(|file| file.name() == name)
     }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value};
 
 use crate::error::suggest;
@@ -46,7 +47,7 @@ pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String
             "it has more than {MAX_TARGETS} requests; use a part of them, since they are sent in rotation"
         ));
     }
-    let targets = if is_json {
+    let mut targets = if is_json {
         parse_json_lines(text, count)
     } else {
         parse_blocks(text, count, read)
@@ -54,7 +55,27 @@ pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String
     if targets.is_empty() {
         return Err("there is no request in it".to_owned());
     }
+    targets.iter_mut().for_each(move_login_to_header);
     Ok(targets)
+}
+
+/// Turns the `name:password@` of a URL into basic authentication, unless the request has its own, as vegeta does.
+fn move_login_to_header(Target { host, request, .. }: &mut Target) {
+    let Some(end) = host.rfind('@') else { return };
+    let start = host[..end].find("://").map_or(0, |at| at + "://".len());
+    let mut login: Vec<u8> = percent_decode_str(&host[start..end]).collect();
+    if !host[start..end].contains(':') {
+        login.push(b':');
+    }
+    host.replace_range(start..=end, "");
+    if !request
+        .headers
+        .iter()
+        .any(|(name, _)| name.eq_ignore_ascii_case("authorization"))
+    {
+        let value = Template::literal(&format!("Basic {}", STANDARD.encode(login)));
+        request.headers.push(("Authorization".to_owned(), value));
+    }
 }
 
 /// Whether a line is neither blank nor a comment.

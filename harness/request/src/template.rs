@@ -55,6 +55,21 @@ impl Within {
             _ => None,
         }
     }
+
+    /// The format of `body`, from its `Content-Type` or guessed from the text.
+    pub(crate) fn of_body(content_type: Option<&str>, body: &str) -> Self {
+        let guess = Self::guess(body);
+        let Some(content_type) = content_type.map(str::to_ascii_lowercase) else {
+            return guess.unwrap_or(Self::Text);
+        };
+        match content_type.split(';').next().unwrap_or_default().trim() {
+            media_type if media_type.contains("json") => Self::Json,
+            media_type if media_type.ends_with("xml") || media_type == "text/html" => Self::Xml,
+            // curl gives this type to any body, so it says little.
+            "application/x-www-form-urlencoded" => guess.unwrap_or(Self::Form),
+            _ => Self::Text,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +172,15 @@ impl Template {
                 ));
             };
             let content = &text[content_start..content_start + length];
+            if content.starts_with('{') {
+                let help = r#"for a brace before a value, as in a hash tag, write `{{ "{" }}{{ id }}}`; for a value without escaping, `{{ id | raw }}`"#;
+                return Err(ParseError::new(
+                    open,
+                    open + 3,
+                    "a placeholder begins with two braces, not three",
+                    help,
+                ));
+            }
             parts.push(match quoted(content.trim()) {
                 Some(literal) => Part::literal(literal),
                 None => parse_placeholder(content, content_start)?,

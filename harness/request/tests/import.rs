@@ -70,6 +70,10 @@ const COMMANDS: &[(&str, &str)] = &[
     ("curl 127.0.0.1:8080", "GET http://127.0.0.1:8080/"),
     ("$ curl -sSL http://[::1]:80/a?b#c | jq . # all", "GET http://[::1]:80/a?b"),
     ("curl.exe -XPUT \"http://h/a b\"", "PUT http://h/a%20b"),
+    (r#"curl "http://h/?a=^%^20^&b" -H "Content-Type: a/b" -d "^{^\^"a^\^": ^\^"b^\^\^\^" c^\^"^}""#, "POST http://h/?a=%20&b\nContent-Type: a/b\n\n{\"a\": \"b\\\" c\"}"),
+    ("curl http://h/ -H 'Content-Type: a/b' -d 'a ^\"^\n```\nb'", "POST http://h/\nContent-Type: a/b\n\na ^\"^\n```\nb"),
+    ("echo $? {a,b}; curl http://h/ | grep \"^{\"", "GET http://h/"),
+    ("curl http://h/ -H 'Content-Type: a/b' -d a\\ \n", "POST http://h/\nContent-Type: a/b\n\na "),
     ("curl -I http://h", "HEAD http://h/"),
     ("curl -d a=1 -d 'b=2' http://h/x", "POST http://h/x\nContent-Type: application/x-www-form-urlencoded\n\na=1&b=2"),
     ("curl -G -d a=1 --data-urlencode 'q=x y&z' http://h/x?c=3", "GET http://h/x?c=3&a=1&q=x%20y%26z"),
@@ -142,6 +146,11 @@ fn what_cannot_be_taken_over_is_refused_at_its_place() {
         ("curl -u \"ann:$WORD\" http://h/", "\"ann:$WORD\"", "one variable"),
         ("curl http://$HOST/", "http://$HOST/", "write it out"),
         ("curl 'http://h/{a,b}'", "'http://h/{a,b}'", "--globoff"),
+        ("curl \"http://h/?a^&b\"", "^", "cURL (bash)"),
+        ("curl -d \"pa$$word\" http://h/", "$$", "single quotes"),
+        ("curl -d {a:1,b:2} http://h/", ",", "single quotes"),
+        (r"curl -d $'\xff\xd8' http://h/", "$'", "body_file"),
+        (r"curl -A Firefox/1 -d $'\x89PNG' http://h/", "$'", "body_file"),
         ("curl -X", "-X", "--request"),
         ("curl -s", "curl", "http://127.0.0.1:8080/"),
         (
@@ -221,6 +230,75 @@ fn form_fields_are_encoded_once() {
     }
     let upload = r#"{"mimeType":"multipart/form-data","text":"--B\r\nContent-Disposition: form-data; name=\"f\"; filename=\"a.png\"\r\n\r\n\r\n--B--"}"#;
     assert!(posted(upload).unwrap_err().message.contains("a form with files"));
+}
+
+#[test]
+fn a_body_that_would_arrive_changed_is_left_out() {
+    for (name, value, text, reason) in [
+        ("Content-Type", "image/gif", "GIF89a\u{1}\u{80}", "no text"),
+        ("Content-Length", "3", "\u{e4}\u{f6}\u{fc}", "not UTF-8"),
+        (
+            "Content-Type",
+            "text/xml; charset=ISO-8859-1",
+            "\u{e4}",
+            "not UTF-8",
+        ),
+        ("Content-Encoding", "gzip", "a", "compressed"),
+        ("Content-Length", "9", "", "not recorded"),
+    ] {
+        let request = json!({ "method": "POST", "url": "http://h/", "headers": header(name, value)["headers"], "postData": { "text": text } });
+        let refusal = recording(&[json!({ "request": request })]).unwrap_err();
+        assert!(refusal.message.contains(reason), "{value}: {refusal}");
+    }
+}
+
+#[test]
+fn a_secret_is_sent_as_it_was_recorded() {
+    for (kind, text) in [
+        ("application/json", r#"{"password":"made\"up\\1"}"#),
+        ("text/plain;charset=UTF-8", r#"{"password":"made\"up\\1"}"#),
+        ("text/plain", "<password>made&amp;up</password>"),
+        (FORM, "password=m%C3%A4de&a=1"),
+        (FORM, "password=m%E4de&a=1"),
+    ] {
+        let imported = recording(&[entry("/", &body(kind, text), &json!({}))]).unwrap();
+        let [secret] = &imported.secrets[..] else {
+            panic!("{text}")
+        };
+        let scope = Scope {
+            environment: [(secret.variable.clone(), secret.value.clone())].into(),
+            ..Scope::default()
+        };
+        let within = match kind {
+            FORM => Within::Form,
+            "application/json" => Within::Json,
+            _ => Within::Text,
+        };
+        let mut sent = String::new();
+        let template = imported.requests[0].request.body.as_ref().unwrap();
+        template
+            .bind(&scope, within)
+            .unwrap()
+            .write(&Values::NONE, &mut sent);
+        assert_eq!(sent, text);
+    }
+}
+
+#[test]
+fn a_recording_without_its_credentials_is_noticed() {
+    let is_sanitized = |creator: &str, name: &str, value: &str| {
+        let entries = [entry("/", &header(name, value), &json!({}))];
+        let file = json!({ "log": { "creator": { "name": creator }, "entries": entries } });
+        har(&file.to_string()).unwrap().is_sanitized
+    };
+    assert!(is_sanitized("WebInspector", "accept", "*/*"));
+    assert!(is_sanitized(
+        "other",
+        "Access-Control-Request-Headers",
+        "authorization"
+    ));
+    assert!(!is_sanitized("WebInspector", "cookie", "a=1"));
+    assert!(!is_sanitized("Firefox", "accept", "*/*"));
 }
 
 /// A password is taken out of every kind of body.

@@ -49,7 +49,8 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("plotters", &["tally-reports", "tally-platform-reports"]),
     ("minijinja", &["tally-reports"]),
     ("csv", &["tally-tables"]),
-    ("encoding_rs", &["tally-tables"]),
+    // Files, and the bodies of responses.
+    ("encoding_rs", &["tally-tables", "tally-request"]),
     ("postgres-protocol", &["tally-clients"]),
     ("h2", &["tally-clients", "tally-container-target"]),
     (

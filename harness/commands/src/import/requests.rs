@@ -358,6 +358,12 @@ fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
         ));
     }
 
+    if converted.imported.is_sanitized {
+        output.note(
+            "no request has `Authorization` or a cookie, which Chrome and Edge leave out by default; if the service needs a login, export the HAR file `with sensitive data`",
+        );
+    }
+
     for secret in &converted.imported.secrets {
         output.note(&format!("to be set: {}, for {}", secret.variable, secret.place));
     }

@@ -75,8 +75,15 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
     let Kind::Compare(left_side, comparator, right_side) = &expr.kind else {
         return Err(expected("a comparison such as `<` or `==`", expr.span));
     };
-    let left = term(left_side, metrics)?;
-    let right = term(right_side, metrics)?;
+    let side = |side: &Expr<'_>, other: &Expr<'_>| match (per_second(side), &other.kind) {
+        (Some(value), Kind::Name("goodput")) => Ok(Term::Constant {
+            value,
+            unit: Unit::Number,
+        }),
+        _ => term(side, metrics),
+    };
+    let left = side(left_side, right_side)?;
+    let right = side(right_side, left_side)?;
     if left.unit().common_with(right.unit()).is_none() {
         return Err(unit_mismatch(&left, &right, right_side.span));
     }
@@ -94,8 +101,27 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
     Ok(comparison)
 }
 
+/// The value of a rate such as `30/s` or `600/m`.
+fn per_second(expr: &Expr<'_>) -> Option<f64> {
+    let Kind::Arithmetic(count, '/', period) = &expr.kind else {
+        return None;
+    };
+    let (Kind::Number(count), Kind::Name(period)) = (&count.kind, &period.kind) else {
+        return None;
+    };
+    let periods = [("s", 1.0), ("m", 60.0), ("h", 3_600.0)];
+    let (_, seconds) = periods.into_iter().find(|(name, _)| name == period)?;
+    Some(count.parse::<f64>().ok()? / seconds)
+}
+
 fn term(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     match &expr.kind {
+        _ if per_second(expr).is_some() => Err(Diagnostic::new(
+            "F0504",
+            "a rate can only be compared with `goodput`",
+        )
+        .at(expr.span)
+        .help("write `goodput > 30/s`, or a bare number")),
         Kind::Number(text) => constant(text, expr.span),
         Kind::Name(name) => bare_metric(name, expr.span, metrics),
         Kind::Call(name, argument) => call(name, expr.head, argument, metrics),
@@ -252,6 +278,15 @@ mod tests {
                 .message
                 .contains("at most")
         );
+    }
+
+    #[test]
+    fn goodput_is_compared_with_a_rate() {
+        let parse = |text| parse_condition(text, &Metric::all(&[]));
+        for text in ["goodput > 30/s", "goodput > 1800/m"] {
+            assert_eq!(parse(text).unwrap(), parse("goodput > 30").unwrap());
+        }
+        assert!(parse("offered > 30/s").unwrap_err()[0].message.contains("a rate"));
     }
 
     proptest! {

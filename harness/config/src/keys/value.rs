@@ -277,9 +277,15 @@ impl FromValue for f64 {
             Value::Integer(number) => number as Self,
             Value::HugeInteger(_) => Self::INFINITY,
             _ => {
+                let is_share = matches!(field.kind, Kind::Number { max, .. } if max <= 1.0);
+                let example = if is_share {
+                    ", not a percentage: write `0.2` for 20%"
+                } else {
+                    ""
+                };
                 return field
                     .node
-                    .wrong_type(format!("`{}` is a number", field.name), diagnostics);
+                    .wrong_type(format!("`{}` is a number{example}", field.name), diagnostics);
             }
         };
         match field.kind {

@@ -140,6 +140,8 @@ pub(super) struct Events<'a> {
     parse: fn(&str) -> Parsed<'_>,
     /// Whether the file is a Jepsen log, in which a leading bracket does not open a list.
     is_log: bool,
+    /// In a log: whether the lines belong to a printed map, such as the analysis, which may quote events.
+    is_in_printout: bool,
     /// Whether a bracket around the events is open.
     is_in_list: bool,
 }
@@ -147,28 +149,39 @@ pub(super) struct Events<'a> {
 impl<'a> Events<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         let rest = skip_blank(text);
-        let first_event = rest.strip_prefix(['[', '(']).map_or(rest, skip_blank);
-        // EDN may begin with a tag (`#jepsen.history.Op{`) or a discarded element (`#_`).
-        let is_tagged = |tag: &str| tag.starts_with(|c: char| c == '_' || c.is_alphabetic());
-        let is_log = !first_event.starts_with('{') && !first_event.strip_prefix('#').is_some_and(is_tagged);
+        let parse = parser_of_maps(rest);
         Self {
             text,
             rest,
-            parse: if is_log {
-                log_event
-            } else if is_json(first_event) {
-                json_event
-            } else {
-                edn_event
-            },
-            is_log,
+            parse: parse.unwrap_or(log_event),
+            is_log: parse.is_none(),
+            is_in_printout: false,
             is_in_list: false,
+        }
+    }
+
+    /// Ends the log if its next line, at `offset`, begins an event in EDN or JSON.
+    fn look_for_maps(&mut self, offset: usize) {
+        let is_indented = !self.text[..offset].ends_with(['\n', '\r']);
+        if self.is_in_printout && is_indented {
+            return;
+        }
+        let parse = parser_of_maps(self.rest);
+        self.is_in_printout = parse.is_some();
+        if let Some(parse) = parse
+            && let Ok((Some(fields), _)) = parse(first_element(self.rest))
+            && fields.into_event(offset).is_ok()
+        {
+            (self.parse, self.is_log) = (parse, false);
         }
     }
 
     /// Consumes one event, one line of a log, or one bracket of a list of events.
     fn advance(&mut self) -> Result<Option<Event>, String> {
         let offset = self.text.len() - self.rest.len();
+        if self.is_log {
+            self.look_for_maps(offset);
+        }
         let brackets = if self.is_in_list { [']', ')'] } else { ['[', '('] };
         let (fields, rest) = match self.rest.strip_prefix(brackets) {
             Some(rest) if !self.is_log => {
@@ -201,6 +214,22 @@ impl Iterator for Events<'_> {
         let message = "the file ends before its list does";
         Some(Err(ParseError::at(text, text.len(), message.to_owned())))
     }
+}
+
+/// `text` without the bracket that opens a list.
+fn first_element(text: &str) -> &str {
+    text.strip_prefix(['[', '(']).map_or(text, skip_blank)
+}
+
+/// The parser for a text that begins with a map of EDN or JSON, or with a list of them.
+fn parser_of_maps(text: &str) -> Option<fn(&str) -> Parsed<'_>> {
+    let first = first_element(text);
+    // EDN may begin with a tag (`#jepsen.history.Op{`) or a discarded element (`#_`).
+    let is_tagged = |tag: &str| tag.starts_with(|c: char| c == '_' || c.is_alphabetic());
+    if !first.starts_with('{') && !first.strip_prefix('#').is_some_and(is_tagged) {
+        return None;
+    }
+    Some(if is_json(first) { json_event } else { edn_event })
 }
 
 /// Whether the event at the start of `text` is meant as JSON. A map of EDN may begin with a string too.

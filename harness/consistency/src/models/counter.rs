@@ -272,7 +272,10 @@ impl Counter {
             }
         }
 
-        require_final_read(history, &acknowledged, &reads, report);
+        // In Jepsen's workload adds follow the last read. If every read is checked, they are like a register's unread write.
+        if !(self.read_your_writes && reads.iter().any(|read| ops[*read].is_final)) {
+            require_final_read(history, &acknowledged, &reads, report);
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use proptest::prelude::*;
 use tally_consistency::jepsen::{Conventions, Format, Origin, Reservation, read, write};
 use tally_consistency::models::append::Append;
+use tally_consistency::models::counter::Counter;
 use tally_consistency::models::lock::Lock;
 use tally_consistency::models::register::Register;
 use tally_consistency::models::set::Set;
@@ -72,6 +73,47 @@ INFO [nemesis] jepsen.util - :nemesis\t:info\t:start\tCut off {n1
 1 :invoke :read [7 nil]
 1 :ok :read [7 nil]
 ";
+
+#[test]
+fn maps_that_follow_a_log_are_events_unless_an_analysis_quotes_them() {
+    let count = |rest: &str| {
+        let imported = read(
+            &format!("{LOG}{rest}"),
+            AnyModel::Register(Register {}),
+            &Conventions::default(),
+        );
+        imported.map(|imported| imported.history.operations().len())
+    };
+    let edn = "{:process 2, :type :invoke, :f :write, :value [7 2]}";
+    let json = r#"{"process": 2, "type": "invoke", "f": "write", "value": [7, 2]}"#;
+    for rest in [
+        edn.to_owned(),
+        format!("  [{edn}]"),
+        json.to_owned(),
+        format!("{{:valid? true}}\n{edn}"),
+    ] {
+        assert_eq!(count(&rest), Ok(3), "{rest}");
+    }
+    assert_eq!(
+        count(&format!("{{:valid? false,\n :op\n {edn}}}\nAnalysis invalid!")),
+        Ok(2)
+    );
+    assert_eq!(count(&format!("{edn}\n2 :ok :write [7 2]")).unwrap_err().line, 8);
+}
+
+#[test]
+fn a_counter_whose_every_read_is_checked_may_end_with_an_add() {
+    let log = "0 :invoke :add 2\n0 :ok :add 2\n1 :invoke :read nil\n1 :ok :read 2\n0 :invoke :add 1\n0 :ok :add 1\n";
+    for read_your_writes in [true, false] {
+        let report = check_text(
+            log,
+            AnyModel::Counter(Counter { read_your_writes }),
+            &Conventions::default(),
+        );
+        assert!(report.counts.is_empty());
+        assert_eq!(report.undecided.is_none(), read_your_writes);
+    }
+}
 
 #[test]
 fn all_formats_give_the_same_result() {

@@ -17,7 +17,8 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_FILES: usize = 2_000;
 /// Older servers have the same service under the second name.
 const VERSIONS: [&str; 2] = ["v1", "v1alpha"];
-const HELP: &str = "say where its methods are described: `proto = \"orders.proto\"` in [target], or --proto";
+const HELP: &str = "say where its methods are described: `proto = \"orders.proto\"` in [target], or --proto. \
+    If reflection needs a token, put it into `headers` of [target]";
 
 /// The methods of the server at `endpoint`.
 pub(crate) fn ask(
@@ -41,7 +42,7 @@ pub(crate) fn ask(
         };
         match reflection.schema() {
             Err(QueryError::Unimplemented) => reason = "it has no reflection".to_owned(),
-            Err(QueryError::Other(why)) => {
+            Err(QueryError::Refused(why) | QueryError::Other(why)) => {
                 reason = why;
                 break;
             }
@@ -59,6 +60,8 @@ pub(crate) fn ask(
 enum QueryError {
     /// The server does not know the service.
     Unimplemented,
+    /// The server responded that it cannot supply what was asked for.
+    Refused(String),
     Other(String),
 }
 
@@ -77,7 +80,8 @@ struct Reflection<'a> {
 }
 
 impl Reflection<'_> {
-    /// All files of all services, and what they import.
+    /// The files of all services, and what they import, as far as the server has them. A method that is called must be
+    /// complete, but servers often lack other services, and imports that only define options.
     fn schema(&self) -> Result<Schema, QueryError> {
         let response = self.query(&json!({ "listServices": "*" }))?;
         let services = response
@@ -88,8 +92,17 @@ impl Reflection<'_> {
             .flatten()
             .filter_map(|service| service["name"].as_str());
         let mut files = Files::default();
+        let mut refusal = None;
+        let mut fetch = |query: Value, files: &mut Files| match self.fetch_files(&query, files) {
+            Err(QueryError::Refused(why)) => {
+                refusal.get_or_insert(why);
+                Ok(false)
+            }
+            other => other.map(|()| true),
+        };
+        let mut has_service = false;
         for name in names.filter(|name| !name.starts_with("grpc.reflection.")) {
-            self.fetch_files(&json!({ "fileContainingSymbol": name }), &mut files)?;
+            has_service |= fetch(json!({ "fileContainingSymbol": name }), &mut files)?;
         }
 
         // Each import is requested only once, so the loop ends even if the server does not supply it.
@@ -99,13 +112,18 @@ impl Reflection<'_> {
             missing.map(str::to_owned)
         };
         while let Some(missing) = next_missing_import(&files, &requested) {
-            self.fetch_files(&json!({ "fileByFilename": missing }), &mut files)?;
+            fetch(json!({ "fileByFilename": missing }), &mut files)?;
             requested.insert(missing);
             if requested.len() > MAX_FILES {
                 return Err(format!("it has more than {MAX_FILES} files").into());
             }
         }
-        Ok(files.reflected_schema()?)
+        files.forget_missing();
+        match (files.reflected_schema(), refusal) {
+            (Ok(_), Some(refusal)) if !has_service => Err(refusal.into()),
+            (Err(why), Some(refusal)) => Err(format!("{refusal}, and {why}").into()),
+            (schema, _) => Ok(schema?),
+        }
     }
 
     fn fetch_files(&self, query: &Value, files: &mut Files) -> Result<(), QueryError> {
@@ -132,7 +150,14 @@ impl Reflection<'_> {
             return Err(QueryError::Unimplemented);
         }
         if let (Some(code), text) = request.protocol.error(&response) {
-            return Err(format!("{code}: {text}").into());
+            let why = format!("{code}: {text}");
+            // Some servers end the call instead of sending an `errorResponse`.
+            let is_refusal = grpc::code(&response) == Code::NOT_FOUND;
+            return Err(if is_refusal {
+                QueryError::Refused(why)
+            } else {
+                why.into()
+            });
         }
         let json = request.decode(&response, self.scope.timeout, |decoded| decoded.json().cloned())?;
         let json = json.ok_or_else(|| "its response cannot be read".to_owned())?;
@@ -140,7 +165,7 @@ impl Reflection<'_> {
             .pointer("/errorResponse/errorMessage")
             .and_then(Value::as_str)
         {
-            Some(why) => Err(format!("the query {query} failed: {why}").into()),
+            Some(why) => Err(QueryError::Refused(format!("the query {query} failed: {why}"))),
             None => Ok(json),
         }
     }

@@ -210,7 +210,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             } => self.compare(left, *operator, right),
             Node::Matches { left, pattern } => {
                 let value = self.single_value(left)?;
-                self.require_utf8(left, pattern.as_str())?;
+                self.require_known_charset(left, pattern.as_str())?;
                 let gone = matches!(value, Value::Missing);
                 Ok((gone || !pattern.is_match(&value.text())).then(|| Failure {
                     text: format!(
@@ -248,22 +248,12 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         self.value(node)
     }
 
-    /// A body in a legacy charset can be compared with ASCII text only.
-    fn require_utf8(&self, node: &Node<Bound>, compared: &str) -> Result<(), Unreadable> {
-        if !matches!(node, Node::Body)
-            || compared.is_ascii()
-            || str::from_utf8(self.response.content()?).is_ok()
-        {
-            return Ok(());
+    /// Fails if `node` is a body of which too little is known to compare it with `compared`.
+    fn require_known_charset(&self, node: &Node<Bound>, compared: &str) -> Result<(), Unreadable> {
+        if matches!(node, Node::Body) {
+            self.response.text_to_search(compared)?;
         }
-        let content_type = self.response.header("content-type").unwrap_or_default();
-        match content_type.to_ascii_lowercase().split_once("charset=") {
-            Some((_, charset)) if !charset.contains("utf-8") => Err(Unreadable::Undecided(format!(
-                "the body is in the charset {}, and only UTF-8 is decoded",
-                charset.escape_debug()
-            ))),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     fn compare(&self, left: &'a Node<Bound>, operator: Operator, right: &'a Node<Bound>) -> Truth {
@@ -289,7 +279,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
 
         for (node, other) in [(left, &right_value), (right, &left_value)] {
             if matches!(node, Node::Body) {
-                self.require_utf8(node, &other.text())?;
+                self.require_known_charset(node, &other.text())?;
             }
         }
 
@@ -392,7 +382,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             },
             // The reply to a command is compared as a value, without the quotes of JSON.
             Node::Body if self.is_scalar_reply() => Value::of(self.response.raw_json()?),
-            Node::Body => Value::Text(crate::decode::lossy(self.response.content()?)),
+            Node::Body => Value::Text(self.response.text_to_search("")?.into()),
             // The body was not kept, but its size was counted.
             Node::Size if let Some(size) = self.response.discarded_bytes => Value::integer(size),
             Node::Size => Value::integer(self.response.bytes()?.len()),
@@ -402,8 +392,8 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 None => Value::Missing,
             },
             Node::Regex(pattern) => {
-                let body = crate::decode::lossy(self.response.content()?);
-                first_match(pattern, &body).map_or(Value::Missing, |text| Value::Text(text.to_owned().into()))
+                let body = self.response.text_to_search(pattern.as_str())?;
+                first_match(pattern, body).map_or(Value::Missing, |text| Value::Text(text.to_owned().into()))
             }
             Node::Name {
                 name: Bound::Cookie(name),

@@ -1,6 +1,7 @@
 //! Splits SQL into statements, and turns placeholders into bound parameters. Follows "Lexical Structure" in PostgreSQL's manual.
 
 use super::parameter::{self, is_word_character};
+use super::untyped::Outline;
 use super::{next_symbol, unclosed};
 use crate::error::ParseError;
 
@@ -19,6 +20,7 @@ type Problem = (&'static str, &'static str);
 struct Statement {
     sql: String,
     parameters: Vec<String>,
+    outline: Outline,
 }
 
 impl Statement {
@@ -84,10 +86,18 @@ impl Statement {
     }
 
     /// The statement followed by its parameters; none if the statement is empty.
-    fn finish(mut self) -> Option<Vec<String>> {
+    fn finish(mut self) -> Result<Option<Vec<String>>, ParseError> {
+        if let Some(place) = self.outline.untyped() {
+            return Err(ParseError::new(
+                place.start,
+                place.end,
+                "nothing gives this value a type, so PostgreSQL would take it for text, in which 10 < 9",
+                "add a cast: `::bigint`, `::numeric` or `::text`",
+            ));
+        }
         let sql = self.sql.trim();
         self.parameters.insert(0, sql.to_owned());
-        (!sql.is_empty()).then_some(self.parameters)
+        Ok((!sql.is_empty()).then_some(self.parameters))
     }
 }
 
@@ -101,6 +111,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
         if rest.starts_with("--") || rest.starts_with("/*") {
             at += comment_length(rest).ok_or_else(|| unclosed(at, text, "*/"))?;
             statement.sql.push(' ');
+            statement.outline.push(" ", at, false);
             continue;
         }
 
@@ -117,9 +128,12 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
 
         let end = at + token.len();
         let after = &rest[token.len()..];
+        if token != ";" {
+            statement.outline.push(token, at, has_parameter);
+        }
         let result = match quote {
             None if token == ";" => {
-                statements.extend(std::mem::take(&mut statement).finish());
+                statements.extend(std::mem::take(&mut statement).finish()?);
                 Ok(())
             }
             _ if !has_parameter => {
@@ -136,7 +150,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
         at = end;
     }
 
-    statements.extend(statement.finish());
+    statements.extend(statement.finish()?);
     Ok(statements)
 }
 

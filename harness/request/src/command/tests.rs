@@ -21,6 +21,11 @@ fn words_are_split_outside_quotes_and_placeholders() {
         ),
         (r#"SET "a \"b;\n" '' '\n{{ n }}'"#, "SET~a \"b;\n~~\\n{{ n }}"),
         (r#"SET k {"a":1}"#, r#"SET~k~{"a":1}"#),
+        (r#"GET {{ "{" }}{{ id }}}:a"#, r#"GET~{{ "{" }}{{ id }}}:a"#),
+        (
+            "GET {{{ id }}}:a",
+            "a placeholder begins with two braces, not three",
+        ),
         ("SET k 'v", "this is not closed"),
         (r#"SET k "\xff""#, "unknown escape"),
         (" ; ", "the request is empty"),
@@ -97,6 +102,48 @@ fn a_parameter_is_placed_where_the_grammar_takes_it_or_refused() {
         ("SELECT 1; notify c, {{ id }}", misplaced),
     ] {
         assert_eq!(split(Syntax::Sql, text), expected);
+    }
+}
+
+#[test]
+fn values_that_would_be_ordered_as_text_need_a_cast() {
+    for (text, place) in [
+        (
+            "SELECT {{ random(1, 20) }} < {{ n }} AS is_less",
+            Some("{{ random(1, 20) }}"),
+        ),
+        (
+            "SELECT 1; DELETE FROM t WHERE ({{ row.a }}>=/**/{{ row.b }})",
+            Some("{{ row.a }}"),
+        ),
+        ("SELECT '9' > {{ n }}", Some("{{ n }}")),
+        ("SELECT {{ a }} NOT BETWEEN {{ b }} AND {{ c }}", Some("{{ a }}")),
+        ("SELECT GREATEST({{ a }}, {{ b }})", Some("{{ a }}")),
+        (
+            "WITH v AS (SELECT {{ id }} AS id, {{ n }} AS a) SELECT max(a) FROM v",
+            Some("{{ n }}"),
+        ),
+        (
+            "SELECT a FROM (VALUES ({{ n }}), ({{ n }})) v(a) ORDER BY a",
+            Some("{{ n }}"),
+        ),
+        ("SELECT {{ a }}::int < {{ b }}, {{ a }} < {{ b }}::int", None),
+        (
+            "SELECT a + {{ n }} < {{ n }}, {{ n }} < {{ n }} + 1, {{ n }} < a, {{ a }} <> {{ b }}",
+            None,
+        ),
+        (
+            "SELECT {{ row.name }} < 'm', '{{ a }}' < '{{ b }}', greatest(a, {{ n }})",
+            None,
+        ),
+        ("SELECT a BETWEEN {{ n }} AND {{ n }}, {{ n }}", None),
+        (
+            "INSERT INTO t SELECT {{ n }} FROM (SELECT {{ id }}, a + {{ n }} FROM u WHERE a = {{ n }}) v",
+            None,
+        ),
+    ] {
+        let error = Syntax::Sql.split(text).err();
+        assert_eq!(error.map(|error| &text[error.start..error.end]), place, "{text}");
     }
 }
 

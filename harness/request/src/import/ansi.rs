@@ -11,6 +11,17 @@ struct Unescaped {
     pending_bytes: Vec<u8>,
     /// A pending high surrogate.
     high_surrogate: Option<u16>,
+    has_bytes: bool,
+    has_unknown_escape: bool,
+}
+
+/// The content of `$'...'`.
+pub(super) struct Quoted {
+    pub(super) text: String,
+    /// It has bytes that are not UTF-8, which `text` has as Latin-1.
+    pub(super) has_bytes: bool,
+    /// It has `\cX`, which is not decoded, or a NUL, at which bash cuts the word.
+    pub(super) is_inexact: bool,
 }
 
 impl Unescaped {
@@ -25,9 +36,11 @@ impl Unescaped {
         if !self.pending_bytes.is_empty() {
             match std::str::from_utf8(&self.pending_bytes) {
                 Ok(text) => self.text.push_str(text),
-                Err(_) => self
-                    .text
-                    .extend(self.pending_bytes.iter().copied().map(char::from)),
+                Err(_) => {
+                    self.has_bytes = true;
+                    self.text
+                        .extend(self.pending_bytes.iter().copied().map(char::from));
+                }
             }
             self.pending_bytes.clear();
         }
@@ -64,13 +77,17 @@ impl Unescaped {
 }
 
 /// Decodes the text after the opening quote and consumes the closing quote; `None` if that is missing.
-pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String> {
+pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<Quoted> {
     let mut out = Unescaped::default();
     loop {
         match characters.next()?.1 {
             '\'' => {
                 out.flush_pending();
-                return Some(out.text);
+                return Some(Quoted {
+                    has_bytes: out.has_bytes,
+                    is_inexact: out.has_unknown_escape || out.text.contains('\0'),
+                    text: out.text,
+                });
             }
             '\\' => read_escape(characters, &mut out)?,
             other => out.push(other),
@@ -110,6 +127,7 @@ fn read_escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) 
         }
         '\\' | '\'' | '"' | '?' => out.push(letter),
         other => {
+            out.has_unknown_escape |= other == 'c';
             out.push('\\');
             out.push(other);
         }

@@ -6,18 +6,43 @@ use super::shell::Word;
 use super::text::Text;
 use crate::error::ParseError;
 
-/// Whether a text was written for `cmd.exe`: it quotes or continues lines with `^`, or doubles the quotes in JSON.
+/// Whether a text was written for `cmd.exe`: it quotes, escapes or continues lines with `^`, or doubles the quotes in JSON.
+/// What a POSIX shell has in single quotes or in a comment does not count.
 pub(super) fn is_cmd(source: &str) -> bool {
-    // The ways in which a JSON argument such as `"{""a"":1}"` can begin.
-    let doubled_quotes = [" \"{\"\"", " \"[\"\"", " \"[{\"\"", " \"{ \"\""];
-    is_from_browser(source)
-        || doubled_quotes.iter().any(|start| source.contains(start))
-        || source.lines().any(|line| line.trim_end().ends_with('^'))
+    // After the first, these are the ways in which a JSON argument such as `"{""a"":1}"` can begin.
+    const OUTSIDE_QUOTES: [&str; 5] = [" ^\"", " \"{\"\"", " \"[\"\"", " \"[{\"\"", " \"{ \"\""];
+    // How Chromium escapes a quote and a percent sign in a command of one line.
+    const IN_DOUBLE_QUOTES: [&str; 2] = ["^\\^\"", "^%^"];
+
+    // The open quote; `$` for `$'`, and `#` for a comment.
+    let mut quote = None;
+    let mut characters = source.char_indices();
+    while let Some((at, character)) = characters.next() {
+        let (before, rest) = source.split_at(at);
+        let ends_line = || {
+            matches!(
+                rest[1..].trim_start_matches([' ', '\t', '\r']).bytes().next(),
+                None | Some(b'\n')
+            )
+        };
+        match (quote, character) {
+            (None, ' ') if OUTSIDE_QUOTES.iter().any(|mark| rest.starts_with(mark)) => return true,
+            (None, '^') if ends_line() => return true,
+            (Some('"'), '^') if IN_DOUBLE_QUOTES.iter().any(|mark| rest.starts_with(mark)) => return true,
+            (None | Some('"' | '$'), '\\') => _ = characters.next(),
+            (None, '\'') if before.ends_with('$') => quote = Some('$'),
+            (None, '#') if before.chars().next_back().is_none_or(char::is_whitespace) => quote = Some('#'),
+            (None, '\'' | '"') => quote = Some(character),
+            (Some('\'' | '$'), '\'') | (Some('"'), '"') | (Some('#'), '\n') => quote = None,
+            _ => {}
+        }
+    }
+    false
 }
 
 /// Browsers put `^` before every quote, and a backslash before every backslash, whether or not one is needed.
 fn is_from_browser(source: &str) -> bool {
-    source.contains(" ^\"")
+    source.contains(" ^\"") || source.contains("^\\^\"")
 }
 
 /// The byte offset in the source, and a character that `cmd.exe` passes on to the program.

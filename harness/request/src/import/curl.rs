@@ -9,15 +9,9 @@ use super::limits::{Budget, excerpt};
 use super::secrets::Secrets;
 use super::shell::{self, Word};
 use super::text::Text;
-use super::{ConnectionOptions, Imported, cmd};
+use super::{ConnectionOptions, Imported, cmd, is_curl_program};
 use crate::error::{ParseError, closest};
 use crate::location::encode_value;
-
-/// Whether a word is the program's name, with or without its folder.
-pub(super) fn is_curl(word: &str) -> bool {
-    let name = word.rsplit(['/', '\\']).next().unwrap_or(word);
-    matches!(name, "curl" | "curl.exe")
-}
 
 /// Whether `word` may come before `curl` in a command: a prompt, a wrapper such as `sudo`, or `NAME=value`.
 fn may_precede_program(word: &Word) -> bool {
@@ -32,7 +26,11 @@ fn may_precede_program(word: &Word) -> bool {
 
 /// Overwrites Markdown code fences with spaces, so that error positions still match the source.
 fn without_fences(source: &str) -> Cow<'_, str> {
-    if !source.contains("```") {
+    // A fence that follows a command, and none that precedes it, is part of a body.
+    if source
+        .find("```")
+        .is_none_or(|fence| super::is_curl(&source[..fence]))
+    {
         return source.into();
     }
     let blank_if_fence = |line: &str| {
@@ -57,7 +55,7 @@ pub fn curl(
     let source = &without_fences(source);
     let commands = if cmd::is_cmd(source) {
         cmd::commands(source)?
-    } else if source.contains("Firefox/") {
+    } else if shell::is_from_firefox(source) {
         // Firefox puts `^` before `&` and `|` on every system (`devtools/client/shared/curl.js`), even where `^` is no escape
         // character.
         let without_carets = |text: &str| text.replace("^&", "&").replace("^|", "|");
@@ -75,7 +73,8 @@ pub fn curl(
     let mut budget = Budget::default();
     for words in &commands {
         let program = words.iter().position(|word| !may_precede_program(word));
-        let Some(program) = program.filter(|at| words[*at].text.as_literal().is_some_and(is_curl)) else {
+        let Some(program) = program.filter(|at| words[*at].text.as_literal().is_some_and(is_curl_program))
+        else {
             continue;
         };
         let mut reader = CommandReader {

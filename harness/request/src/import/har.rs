@@ -16,7 +16,7 @@ use super::issued::Issued;
 use super::limits::{Budget, MAX_HEADERS, MAX_REQUEST_BYTES, excerpt};
 use super::secrets::Secrets;
 use super::url::parts;
-use super::{Imported, Recorded, is_connection_header, merge_header, recorded};
+use super::{Imported, Recorded, is_binary, is_connection_header, merge_header, recorded};
 use crate::error::ParseError;
 use crate::location::{encode_value, split_origin};
 use crate::request::{Method, is_header_name};
@@ -59,7 +59,21 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
         recorded.request.headers.retain(|(name, _)| !is_conditional(name));
         recorded.statuses.retain(|status| *status != 304);
     }
+    imported.is_sanitized = is_sanitized(&entries, file.log.creator);
     Ok(imported)
+}
+
+/// Since version 130, Chromium (`WebInspector`) leaves credentials out by default. A CORS preflight still announces them.
+fn is_sanitized(entries: &[Entry<'_>], creator: Option<&RawValue>) -> bool {
+    let values_of = |name: &'static str| entries.iter().filter_map(move |entry| entry.request.header(name));
+    let is_announced = values_of("access-control-request-headers")
+        .any(|names| names.to_ascii_lowercase().contains("authorization"));
+    let is_from_chromium = creator.is_some_and(|creator| creator.get().contains("\"WebInspector\""));
+    let has_credentials = values_of("authorization")
+        .chain(values_of("cookie"))
+        .next()
+        .is_some();
+    (is_announced || is_from_chromium) && !has_credentials
 }
 
 /// The entries are read twice.
@@ -314,6 +328,7 @@ fn import_entry(
         Some(body) => request_body_text(body)?,
         None => None,
     };
+    check_body_is_exact(request, body.as_deref())?;
     let body = body.map(|body| body.as_str().into());
 
     // Plain text always makes a valid template.
@@ -334,6 +349,36 @@ fn import_entry(
             .map(|start| (start, start.saturating_add(duration_ms))),
         ..recorded
     })
+}
+
+/// Gives the reason if the headers of `request` show that it had other bytes than `text` has in UTF-8.
+fn check_body_is_exact(request: &format::Request, text: Option<&str>) -> Result<(), &'static str> {
+    let length = request
+        .header("content-length")
+        .and_then(|length| length.parse::<usize>().ok());
+    let Some(text) = text else {
+        return if length > Some(0) {
+            Err("a body that was not recorded")
+        } else {
+            Ok(())
+        };
+    };
+    if request
+        .header("content-encoding")
+        .is_some_and(|coding| !coding.eq_ignore_ascii_case("identity"))
+    {
+        return Err("a compressed body");
+    }
+    let media_type = request.post_data.as_ref().map(|body| body.mime_type.0.as_str());
+    let content_type = request.header("content-type").or(media_type).unwrap_or_default();
+    let had_a_byte_a_character = !text.is_ascii() && length == Some(text.chars().count());
+    // The server must read the replay as the text that was recorded.
+    let is_read_back = crate::charset::decode(text.as_bytes(), content_type)
+        .is_ok_and(|read| read.text == text.trim_start_matches('\u{feff}'));
+    if had_a_byte_a_character || !is_read_back {
+        return Err("a body that is not UTF-8");
+    }
+    Ok(())
 }
 
 /// Whether form fields are still percent-encoded. HAR does not say: Chromium leaves them so, and Firefox decodes them.
@@ -368,9 +413,7 @@ fn request_body_text(body: &Body) -> Result<Option<String>, &'static str> {
     if let Some(text) = &body.text
         && !text.is_empty()
     {
-        // Browsers write U+FFFD for bytes that were not text.
-        let is_damaged = text.contains(char::REPLACEMENT_CHARACTER);
-        return if is_damaged {
+        return if is_binary(text) {
             Err("a body that is no text")
         } else if lacks_upload(text) {
             Err("a form with files")

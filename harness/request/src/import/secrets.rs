@@ -254,7 +254,15 @@ impl Secrets {
                 text.push('&');
             }
             let (name, value) = field.split_once('=').unwrap_or_default();
-            match self.field_replacement(&url_decode(name), &url_decode(&value.replace('+', " ")), place) {
+            let (decoded_name, decoded) = (url_decode(name), url_decode(&value.replace('+', " ")));
+            // Bytes that are not UTF-8, as in a form in Latin-1, stay encoded.
+            let replacement = if decoded.contains(char::REPLACEMENT_CHARACTER) {
+                self.field_replacement(&decoded_name, value, place)
+                    .map(Text::unescaped)
+            } else {
+                self.field_replacement(&decoded_name, &decoded, place)
+            };
+            match replacement {
                 Some(placeholder) => {
                     text.push_str(&format!("{name}="));
                     text.append(placeholder);
@@ -269,15 +277,34 @@ impl Secrets {
     pub(super) fn replace_in_body(&mut self, body: Text, content_type: &str) -> Text {
         // curl labels any body as a form, and `fetch` any string as plain text.
         let guess = Within::guess(body.literal_prefix());
+        // The run escapes a value by the content type, so one that it would leave unescaped keeps its escapes.
+        let escaping = Within::of_body(
+            Some(content_type).filter(|name| !name.is_empty()),
+            body.literal_prefix(),
+        );
         body.flat_map(|text| {
             if content_type.starts_with("multipart/") {
                 self.replace_matches(text, &MULTIPART, |value| Some(value.to_owned()))
             } else if content_type.contains("json") || guess == Some(Within::Json) {
                 self.replace_matches(text, &JSON, |value| {
-                    serde_json::from_str(&format!("\"{value}\"")).ok()
+                    let decoded: String = serde_json::from_str(&format!("\"{value}\"")).ok()?;
+                    let needs_escapes = decoded.contains(|c| matches!(c, '"' | '\\' | ..' '));
+                    Some(if needs_escapes && escaping == Within::Text {
+                        value.to_owned()
+                    } else {
+                        decoded
+                    })
                 })
             } else if guess == Some(Within::Xml) {
-                self.replace_matches(text, &XML, |value| Some(html_decode(value)))
+                self.replace_matches(text, &XML, |value| {
+                    let decoded = html_decode(value);
+                    let needs_escapes = decoded.contains(['<', '&']);
+                    Some(if needs_escapes && escaping == Within::Text {
+                        value.to_owned()
+                    } else {
+                        decoded
+                    })
+                })
             } else if content_type.starts_with("application/x-www-form-urlencoded") {
                 self.replace_in_form(text, "a form")
             } else {
@@ -287,7 +314,12 @@ impl Secrets {
     }
 
     /// Replaces the secret and issued fields that `pattern` finds, at any depth, and leaves the rest unchanged.
-    fn replace_matches(&mut self, text: &str, pattern: &Pattern, decode: fn(&str) -> Option<String>) -> Text {
+    fn replace_matches(
+        &mut self,
+        text: &str,
+        pattern: &Pattern,
+        decode: impl Fn(&str) -> Option<String>,
+    ) -> Text {
         let mut result = Text::default();
         let mut copied_up_to = 0;
         for found in pattern.iter().flat_map(|pattern| pattern.captures_iter(text)) {

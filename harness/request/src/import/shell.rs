@@ -4,9 +4,9 @@
 use std::iter::Peekable;
 use std::str::CharIndices;
 
-use super::ansi;
 use super::limits::{MAX_REQUEST_BYTES, MAX_WORDS, request_too_large, too_many_words};
 use super::text::Text;
+use super::{ansi, is_binary, is_curl_program};
 use crate::error::ParseError;
 
 /// A word of a command, with its byte range in the source.
@@ -37,6 +37,17 @@ struct Shell<'a> {
     skips_next_word: bool,
     /// The words and `$` signs so far, in all commands. Both count against `MAX_WORDS`.
     word_count: usize,
+    /// Whether the current word has a `{` outside quotes that is not closed yet.
+    is_in_braces: bool,
+    /// Whether Firefox wrote the text, which means `\xe9` as a character and not as a byte.
+    is_from_firefox: bool,
+    /// Whether the current command has the word `curl`.
+    is_in_curl: bool,
+}
+
+/// Whether the commands have the `User-Agent` of Firefox.
+pub(super) fn is_from_firefox(source: &str) -> bool {
+    source.contains("Firefox/")
 }
 
 /// All commands of a text.
@@ -49,6 +60,9 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
         word: None,
         skips_next_word: false,
         word_count: 0,
+        is_in_braces: false,
+        is_from_firefox: is_from_firefox(source),
+        is_in_curl: false,
     };
     while let Some((at, character)) = shell.characters.next() {
         shell.read_character(at, character)?;
@@ -86,7 +100,19 @@ impl Shell<'_> {
                     "write `'` or `\"`",
                 ));
             }
-            other => self.current_word(at).push(other),
+            ',' if self.is_in_braces && self.is_in_curl => {
+                let message = "a shell makes several words of these braces";
+                return Err(ParseError::new(
+                    at,
+                    at + 1,
+                    message,
+                    "put the word in single quotes",
+                ));
+            }
+            other => {
+                self.is_in_braces = other == '{' || (self.is_in_braces && other != '}');
+                self.current_word(at).push(other);
+            }
         }
         Ok(())
     }
@@ -110,6 +136,8 @@ impl Shell<'_> {
         let Some(word) = self.word.take() else {
             return;
         };
+        self.is_in_braces = false;
+        self.is_in_curl |= word.text.as_literal().is_some_and(is_curl_program);
         if self.skips_next_word {
             self.skips_next_word = false;
         } else {
@@ -121,6 +149,7 @@ impl Shell<'_> {
     fn end_command(&mut self, at: usize) {
         self.end_word(at);
         self.skips_next_word = false;
+        self.is_in_curl = false;
         if !self.words.is_empty() {
             self.commands.push(std::mem::take(&mut self.words));
         }
@@ -175,7 +204,10 @@ impl Shell<'_> {
     fn read_backslash(&mut self, at: usize) {
         let rest = &self.source[at + 1..];
         let blank_bytes = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();
-        if rest[blank_bytes..].starts_with('\n') {
+        // Where nothing follows that could continue the command, the backslash escapes a blank.
+        let is_continued =
+            |next: &str| blank_bytes == 0 || next.lines().next().is_some_and(|line| !super::is_curl(line));
+        if rest[blank_bytes..].strip_prefix('\n').is_some_and(is_continued) {
             let line_break = at + 1 + blank_bytes;
             self.skip_through(line_break);
         } else if let Some((_, next)) = self.characters.next() {
@@ -215,6 +247,16 @@ impl Shell<'_> {
                         self.current_word(opening_quote).push(next);
                     }
                 },
+                '^' if self.is_in_curl
+                    && self.source[at + 1..].starts_with(|c| "&|<>{}[]@#!%\n".contains(c)) =>
+                {
+                    return Err(ParseError::new(
+                        at,
+                        at + 1,
+                        "this `^` is text in a POSIX shell, and an escape in a command that was copied for `cmd`",
+                        "copy it as `cURL (bash)`, or put the word in single quotes",
+                    ));
+                }
                 other => self.current_word(opening_quote).push(other),
             }
         }
@@ -236,8 +278,18 @@ impl Shell<'_> {
         match self.characters.peek().map(|(_, next)| *next) {
             Some('\'') if !in_double_quotes => {
                 self.characters.next();
-                let text = ansi::read(&mut self.characters).ok_or_else(|| unclosed(at))?;
-                self.current_word(at).push_str(&text);
+                let quoted = ansi::read(&mut self.characters).ok_or_else(|| unclosed(at))?;
+                let is_text = !quoted.has_bytes || self.is_from_firefox;
+                if self.is_in_curl && (quoted.is_inexact || !is_text || is_binary(&quoted.text)) {
+                    let help = "leave the command out: an experiment can send a binary file with `body_file` or `multipart`";
+                    return Err(ParseError::new(
+                        at,
+                        at + 2,
+                        "this word has bytes that are not text",
+                        help,
+                    ));
+                }
+                self.current_word(at).push_str(&quoted.text);
             }
             Some('(') => return Err(substitution_error(at)),
             Some('{') => {
@@ -260,6 +312,20 @@ impl Shell<'_> {
                     name.push(next);
                 }
                 self.current_word(at).push_environment_variable(&name);
+            }
+            Some(next)
+                if self.is_in_curl
+                    && (next.is_ascii_digit()
+                        || "$?!#*@-[".contains(next)
+                        || (next == '"' && !in_double_quotes)) =>
+            {
+                let message = format!("a shell replaces `${next}`");
+                return Err(ParseError::new(
+                    at,
+                    at + 2,
+                    message,
+                    "for the text itself, use single quotes, or write `\\$`",
+                ));
             }
             _ => self.current_word(at).push('$'),
         }

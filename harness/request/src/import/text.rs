@@ -149,6 +149,16 @@ impl Text {
         }
     }
 
+    /// With variables that are sent without escaping.
+    pub(super) fn unescaped(mut self) -> Self {
+        for piece in &mut self.pieces {
+            if let Piece::Variable(name) = piece {
+                name.push_str(" | raw");
+            }
+        }
+        self
+    }
+
     /// Without blanks around it.
     pub(super) fn trim(mut self) -> Self {
         if let Some(Piece::Plain(text)) = self.pieces.first_mut() {

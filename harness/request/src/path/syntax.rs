@@ -43,6 +43,15 @@ pub(super) fn nesting_depth(path: &str) -> usize {
         .unwrap_or(0)
 }
 
+/// Whether a filter has an index from the end, such as `@[-1]`.
+pub(super) fn has_negative_index_in_filter(path: &str) -> bool {
+    let mut characters = outside_strings(path);
+    characters.retain(|(_, character)| !character.is_whitespace() && !character.is_ascii_digit());
+    characters
+        .windows(3)
+        .any(|index| matches!(index, [(1.., '['), (_, '-'), (_, ']')]))
+}
+
 /// What a path stands for. The last segment that can match several nodes decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {

@@ -21,17 +21,7 @@ impl Request {
         if self.is_grpc() {
             return Within::Json;
         }
-        let guess = Within::guess(body.text());
-        let Some(content_type) = content_type.map(str::to_ascii_lowercase) else {
-            return guess.unwrap_or(Within::Text);
-        };
-        match content_type.split(';').next().unwrap_or_default().trim() {
-            media_type if media_type.contains("json") => Within::Json,
-            media_type if media_type.ends_with("xml") || media_type == "text/html" => Within::Xml,
-            // curl gives this type to any body, so it says little.
-            "application/x-www-form-urlencoded" => guess.unwrap_or(Within::Form),
-            _ => Within::Text,
-        }
+        Within::of_body(content_type, body.text())
     }
 
     /// Binds the request for the server `authority` (host and port), which is the default `Host` header. The `common` headers

@@ -255,6 +255,25 @@ fn an_unknown_any_leaves_other_fields_readable() {
     );
 }
 
+#[test]
+fn an_import_that_a_server_lacks_matters_only_if_its_types_are_used() {
+    for (uses_it, is_complete) in [(false, true), (true, false)] {
+        let mut files = Files::default();
+        for mut file in editions::files(&descriptors(true)).unwrap() {
+            if file.package() == "shop" {
+                file.dependency.insert(0, "rules.proto".to_owned());
+                file.public_dependency = vec![0, 2];
+                if uses_it {
+                    file.service[0].method[0].input_type = Some(".rules.Order".to_owned());
+                }
+            }
+            files.add(&STANDARD.encode(file.encode_to_vec())).unwrap();
+        }
+        files.forget_missing();
+        assert_eq!(files.reflected_schema().is_ok(), is_complete);
+    }
+}
+
 /// Reflected files that list no imports, as those of grpc-js, are linked all the same.
 #[test]
 fn reflected_files_need_not_list_their_imports() {

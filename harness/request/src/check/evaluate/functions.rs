@@ -93,9 +93,9 @@ impl<'a> Context<'a, '_, '_> {
             });
         }
         if let Node::Regex(pattern) = node {
-            let body = crate::decode::lossy(self.response.content()?);
+            let body = self.response.text_to_search(pattern.as_str())?;
             let matches = pattern
-                .captures_iter(&body)
+                .captures_iter(body)
                 .filter_map(|groups| first_group(&groups));
             return Ok(matches.map(|text| Value::Text(text.to_owned().into())).collect());
         }

@@ -26,6 +26,9 @@ pub(super) struct File<'a> {
 pub(super) struct Log<'a> {
     #[serde(borrow)]
     pub(super) entries: List<Entry<'a>, MAX_REQUESTS>,
+    /// The program that wrote the file.
+    #[serde(borrow)]
+    pub(super) creator: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -55,6 +58,18 @@ pub(super) struct Request {
     #[serde(default)]
     pub(super) headers: List<Pair, MAX_HEADERS>,
     pub(super) post_data: Option<Body>,
+}
+
+impl Request {
+    /// The value of its first header of this name.
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        let found = self
+            .headers
+            .0
+            .iter()
+            .find(|header| header.name.eq_ignore_ascii_case(name));
+        found.map(|header| header.value.0.trim())
+    }
 }
 
 /// A recorded response. Its headers, cookies and content stay raw JSON until they are needed.
