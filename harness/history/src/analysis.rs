@@ -14,6 +14,7 @@ mod failover;
 mod gaps;
 mod groups;
 mod interval;
+mod pace;
 mod recovery;
 mod rows;
 mod users;
@@ -67,6 +68,10 @@ pub struct Analysis {
     longest_duration: u64,
     /// When the load stopped, if [`Analysis::set_load_end`] has stated it.
     load_end: Option<u64>,
+    /// When the warm-up ended, if [`Analysis::set_measure_start`] has stated it.
+    measure_start: u64,
+    /// By load.
+    extents: Vec<pace::Extent>,
     samples: Vec<Sample>,
     workload: Option<WorkloadSummary>,
     plugins: Vec<Box<dyn Measurements>>,
@@ -103,6 +108,7 @@ impl Analysis {
             ..Self::default()
         };
         analysis.users = users::Users::new(trial.directory(), &analysis.classes.contract);
+        analysis.extents = vec![pace::Extent::default(); analysis.classes.contract.loads.len()];
 
         let tail = read_history(&trial.history_path(), plugins, |line| {
             analysis.add(line);
@@ -131,7 +137,11 @@ impl Analysis {
                 let class = self.classes.classify(record);
                 let at = self.hit_by_fault_at(record).unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
-                Some(Row::from_request(record, class).move_to(at))
+                let row = Row::from_request(record, class).move_to(at);
+                if let Some(extent) = self.extents.get_mut(usize::from(record.op.load)) {
+                    extent.add(record, &row);
+                }
+                Some(row)
             }
             Line::Plugin(line) => line.row(),
             Line::ReadBack(_) | Line::Extra(_) => None,
@@ -173,11 +183,24 @@ impl Analysis {
         self.load_end = Some(at);
     }
 
+    /// States when the warm-up ended.
+    pub const fn set_measure_start(&mut self, at: u64) {
+        self.measure_start = at;
+    }
+
+    /// The earliest due time that counts in `spans`. A request of the warm-up that a fault hit counts for that fault, but not
+    /// for the measure phase as a whole.
+    fn earliest_due(&self, spans: &[Window]) -> u64 {
+        match spans {
+            [span] if span.from == self.measure_start && span.to >= self.load_window().to => span.from,
+            _ => 0,
+        }
+    }
+
     /// The time in which the load ran. If its end is not stated, it is when the next request would have been due, or the last
     /// success if that is later.
     fn load_window(&self) -> Window {
-        let mean_spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
-        let next_due = self.rows.last_due.saturating_add(mean_spacing.max(1));
+        let next_due = pace::next_due(self.rows.last_due, self.rows.count);
         let estimate = next_due.max(self.last_arrival.map_or(0, |at| at.saturating_add(1)));
         // Fixed numbers of iterations may be done before their time is up.
         let has_fixed_iterations = self.users.end > 0
@@ -189,7 +212,8 @@ impl Analysis {
                 .all(|load| load.iterations.is_some());
         let mut end = self.load_end.unwrap_or(estimate);
         if has_fixed_iterations {
-            let iterations_end = estimate.max(self.users.end);
+            let ends = (0..self.extents.len()).filter_map(|load| Some(self.early_ends(load)?.0));
+            let iterations_end = ends.fold(estimate.max(self.users.end), u64::max);
             end = end.min(iterations_end);
         }
         Window { from: 0, to: end }
@@ -199,7 +223,7 @@ impl Analysis {
     /// them while the load ran.
     fn scan_with_arrivals(&self, spans: &[Window], mut visit: impl FnMut(&Row, bool, bool)) {
         let spans = window::merged(spans.iter().copied());
-        let load = self.load_window();
+        let (load, earliest_due) = (self.load_window(), self.earliest_due(&spans));
         let is_inside = |at| {
             let next = spans.partition_point(|span| span.to <= at);
             spans.get(next).is_some_and(|span| span.contains(at))
@@ -211,7 +235,7 @@ impl Analysis {
         };
         self.rows
             .scan(&spans.iter().map(widen).collect::<Vec<_>>(), |row| {
-                let is_due = is_inside(row.window_time);
+                let is_due = is_inside(row.window_time) && row.due() >= earliest_due;
                 let has_arrived = row.arrival().is_some_and(|at| load.contains(at) && is_inside(at));
                 if is_due || has_arrived {
                     visit(row, is_due, has_arrived);
@@ -335,10 +359,11 @@ impl Analysis {
         [window.latency, window.service, window.lag, window.first_byte] = times.each_ref().map(Quantiles::of);
         window.too_few = window.latency.too_few();
         window.counts.completed = Some(completed);
-        let merged_spans = window::merged(spans.iter().copied()).into_iter();
-        window.length = merged_spans
-            .map(|span| span.intersect(self.load_window()).length())
-            .sum();
+        let mut loads = self.classes.contract.loads.iter();
+        let load = selection.whole_load().load;
+        let lengths = self.lengths(loads.position(|known| Some(&known.name) == load.as_ref()), &spans);
+        window.length = lengths.running;
+        window.sending_length = (lengths.sending < lengths.running).then_some(lengths.sending);
         self.classes.add_counts(requests_by_class, &mut window);
         window.spans = spans;
         for plugin in &self.plugins {
@@ -473,8 +498,9 @@ impl Analysis {
     ) -> Histogram<u64> {
         let class_matches = self.classes.select(selection);
         let mut times = histogram();
+        let earliest_due = self.earliest_due(spans);
         self.rows.scan(spans, |row| {
-            if class_matches[row.class as usize] == ClassMatch::Selected {
+            if class_matches[row.class as usize] == ClassMatch::Selected && row.due() >= earliest_due {
                 record_if_known(&mut times, extract(row));
             }
         });

@@ -241,6 +241,9 @@ pub struct WindowSummary {
     pub spans: Vec<Window>,
     /// Its length in nanoseconds, excluding any time after the end of the load.
     pub length: u64,
+    /// The part of `length` in which requests were sent, if a fixed number of iterations ended that earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sending_length: Option<u64>,
     /// What became of its requests.
     pub counts: Counts,
     /// For a service: the requests that did not succeed, by cause, the most frequent first.
@@ -268,7 +271,8 @@ pub struct WindowSummary {
 impl WindowSummary {
     /// Sent requests per second; none for an empty window.
     pub fn rate(&self) -> Option<f64> {
-        (self.length > 0).then(|| self.counts.sent as f64 * 1e9 / self.length as f64)
+        let length = self.sending_length.unwrap_or(self.length).max(1);
+        (self.length > 0).then(|| self.counts.sent as f64 * 1e9 / length as f64)
     }
 
     /// Successful responses that arrived per second; none for an empty window.

@@ -3,8 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
 use tally_history::{
-    Analysis, Cause, Completion, Contract, Effect, FaultRecord, Function, LoadContract, Metric, Op, Outcome,
-    RequestRecord, RoleObservation, Selection, Timing, TrialReader, TrialWriter, UsageSample, Victim, Window,
+    Analysis, Cause, Completion, Contract, Effect, Ending, FaultRecord, Function, Iteration, LoadContract,
+    Metric, Op, Outcome, RequestRecord, RoleObservation, Selection, Timing, TrialReader, TrialWriter,
+    UsageSample, Victim, Window,
 };
 
 const MS: u64 = 1_000_000;
@@ -202,6 +203,131 @@ fn rates_are_per_second_of_the_window_and_goodput_counts_what_arrived_in_it() {
         rates(1_000, (0..80).map(|n| (n * 25, n * 25 + 500))),
         [40.0, 40.0]
     );
+}
+
+/// A trial with a load of fixed iterations for each of `loads`: the ms between its requests, and the ms that its server needs
+/// for each, one after the other. Each load has 40.
+fn of_fixed_loads(loads: &[(u64, u64)]) -> Analysis {
+    let directory = tempfile::tempdir().unwrap();
+    let mut writer = TrialWriter::create(directory.path()).unwrap();
+    let contract = |index| LoadContract {
+        name: format!("load-{index}"),
+        iterations: Some(40),
+        ..LoadContract::default()
+    };
+    let contracts = (0..loads.len()).map(contract).collect();
+    writer
+        .contract(&Contract {
+            loads: contracts,
+            ..Contract::default()
+        })
+        .unwrap();
+    for (load, (spacing, service)) in (0..).zip(loads) {
+        for n in 0..40 {
+            let (due, end) = (n * spacing * MS, (n * spacing.max(service) + service) * MS);
+            let timing = Timing {
+                sent: Some(due),
+                done: Some(end),
+                ..Timing::default()
+            };
+            let mut done = Completion::new(Outcome::Ok, Some(200.into()), timing);
+            done.iteration = Some(Iteration {
+                user: 0,
+                began: due,
+                took: end - due,
+                ending: Ending::Completed,
+            });
+            let op = Op::new(u64::from(load) * 40 + n, load, "GET /", due);
+            writer.request(RequestRecord { op, done }).unwrap();
+        }
+    }
+    writer.finish().unwrap();
+    let mut analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
+    analysis.set_load_end(60_000 * MS);
+    analysis
+}
+
+#[test]
+fn the_rates_of_a_load_are_those_of_its_server_alone_and_beside_another() {
+    let selection = Selection {
+        load: Some("load-0".into()),
+        ..Selection::default()
+    };
+    for (spacing, service) in [(25, 100), (100, 25), (10, 10), (500, 1), (1, 500)] {
+        let (received, served) = (1e3 / spacing as f64, 1e3 / spacing.max(service) as f64);
+        for others in [&[][..], &[(1_000, 5)], &[(2, 1)]] {
+            let analysis = of_fixed_loads(&[&[(spacing, service)], others].concat());
+            let summary = analysis.summary(Window::ALWAYS);
+            let window = analysis.window_of(&selection, String::new(), vec![Window::ALWAYS]);
+            let mut figures = vec![
+                (window.rate(), received),
+                (window.goodput(), served),
+                (Some(summary.breakdown.as_ref().unwrap().loads[0].rate), received),
+                (
+                    summary.reliable_number_of_load("load-0", Function::Value, Metric::Goodput),
+                    served,
+                ),
+            ];
+            if others.is_empty() {
+                figures.extend([
+                    (summary.windows[0].rate(), received),
+                    (summary.windows[0].goodput(), served),
+                ]);
+            }
+            for (figure, expected) in figures {
+                assert!(
+                    (figure.unwrap() / expected - 1.0).abs() < 1e-3,
+                    "{spacing} {service} {others:?}: {figure:?}, not {expected}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_request_of_the_warm_up_that_a_fault_hit_counts_only_for_the_fault() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut writer = TrialWriter::create(directory.path()).unwrap();
+    // The server hangs until it is killed at 3 s.
+    for n in 0..120 {
+        let timing = Timing {
+            sent: Some(n * 50 * MS),
+            gave_up: Some((n * 50).max(3_001) * MS),
+            ..Timing::default()
+        };
+        let mut done = Completion::new(Outcome::Unknown, None, timing);
+        done.cause = Some(Cause::Reset);
+        writer
+            .request(RequestRecord {
+                op: Op::new(n, 0, "GET /", n * 50 * MS),
+                done,
+            })
+            .unwrap();
+    }
+    let effect = |at| {
+        Some(Effect {
+            at: at * MS,
+            evidence: String::new(),
+        })
+    };
+    let planned = FaultRecord::planned("crash", "kill", "service", 3_000 * MS, 500 * MS);
+    writer
+        .fault(&FaultRecord {
+            effective: effect(3_000),
+            healed: effect(3_500),
+            ..planned
+        })
+        .unwrap();
+    writer.finish().unwrap();
+    let mut analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
+    analysis.set_measure_start(2_000 * MS);
+    analysis.set_load_end(6_000 * MS);
+    let summary = analysis.summary(Window {
+        from: 2_000 * MS,
+        to: 6_000 * MS,
+    });
+    assert_eq!(summary.windows[0].counts.offered, 80);
+    assert!(summary.window("during").unwrap().counts.offered >= 60);
 }
 
 #[test]

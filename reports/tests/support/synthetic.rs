@@ -159,6 +159,7 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
     };
     WindowSummary {
         failures: Vec::new(),
+        sending_length: None,
         statuses: [].into(),
         name: name.into(),
         spans: vec![Window {

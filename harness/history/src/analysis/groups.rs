@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 
-use super::classes::{Class, ClassMatch, Classes};
+use super::classes::{Class, ClassMatch};
 use super::{Analysis, LAST_SECOND};
 use crate::metric::Function;
 use crate::row::Row;
@@ -23,8 +23,14 @@ struct Grouping {
 }
 
 impl Grouping {
-    /// Completes each group with its rate, percentiles, statuses and failures. `window_length` is in nanoseconds.
-    fn into_groups(self, classes: &Classes, requests_by_class: &[u64], window_length: u64) -> Vec<Group> {
+    /// Completes each group with its rate, percentiles, statuses and failures.
+    fn into_groups(
+        self,
+        analysis: &Analysis,
+        requests_by_class: &[u64],
+        window: &WindowSummary,
+    ) -> Vec<Group> {
+        let classes = &analysis.classes;
         let mut groups = Vec::new();
         for (index, (mut group, latency)) in self.groups.into_iter().enumerate() {
             let mut summary = WindowSummary {
@@ -38,8 +44,18 @@ impl Grouping {
                 .map(|(owner, count)| if *owner == Some(index) { *count } else { 0 });
             classes.add_counts(requests_in_group, &mut summary);
 
+            let members = classes
+                .all
+                .iter()
+                .zip(&self.group_of_class)
+                .filter(|(_, owner)| **owner == Some(index));
+            let mut loads = members.map(|(class, _)| usize::from(class.load));
+            // A node may serve several loads.
+            let only_load = loads.next().filter(|first| loads.all(|load| load == *first));
+            let lengths = analysis.lengths(only_load, &window.spans);
             groups.push(Group {
-                rate: summary.counts.sent as f64 * 1e9 / window_length.max(1) as f64,
+                length: (lengths.running < window.length).then_some(lengths.running),
+                rate: summary.counts.sent as f64 * 1e9 / lengths.sending.max(1) as f64,
                 counts: summary.counts,
                 latency: Quantiles::of(&latency),
                 statuses: summary.statuses,
@@ -87,7 +103,7 @@ impl Analysis {
         // Only loads and nodes get a series per second.
         let errors = self.add_series(&mut groupings[..2]);
         let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
-            groupings.map(|grouping| grouping.into_groups(classes, &requests_by_class, window.length));
+            groupings.map(|grouping| grouping.into_groups(self, &requests_by_class, window));
         self.add_unreached_steps(&mut endpoints);
 
         let (users, metrics) = self.summarize_users(&window.spans, &loads);

@@ -60,7 +60,7 @@ impl Summary {
             .find(|group| group.name == load)?;
         let window = WindowSummary {
             name: always.name.clone(),
-            length: always.length,
+            length: group.length.unwrap_or(always.length),
             counts: group.counts.clone(),
             latency: group.latency,
             ..WindowSummary::default()

@@ -97,6 +97,9 @@ pub struct Group {
     pub request: String,
     /// What became of the requests.
     pub counts: Counts,
+    /// For a load that was done before the window ended, and for its steps: for how many nanoseconds of the window it ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub length: Option<u64>,
     /// Requests sent per second.
     pub rate: f64,
     /// The latency of the successful ones.

@@ -202,6 +202,7 @@ fn read_history(
         analysis.cut_at_stop();
         check.excuse_outstanding();
     }
+    analysis.set_measure_start(plan.measure_start());
     if !interrupted {
         let planned_end = plan.measure_end();
         analysis.set_load_end(stop.map_or(planned_end, |stop| stop.at.min(planned_end)));

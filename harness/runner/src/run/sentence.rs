@@ -337,6 +337,15 @@ mod tests {
             let text = text(&faulty);
             assert!(text.starts_with(&format!("{whole}{expected}")), "{text}");
         }
+
+        // The first fault had the slower recovery, but under the second nothing was served.
+        faulty.report.faults.push(faulty.report.faults[0].clone());
+        faulty.report.summary.faults.push(tally_history::FaultTimes {
+            time_to_recover: Some(3_000_000_000),
+            answer_gap: Some(3_000_000_000),
+            ..faulty.report.summary.faults[0].clone()
+        });
+        assert!(text(&faulty).contains("was down for 3.00 s"), "{}", text(&faulty));
     }
 
     /// Eight requests are too few for a 99th percentile, and invalid trials have no latencies.

@@ -226,6 +226,7 @@ impl<'a> Watch<'a> {
                 None,
             )
         };
+        analysis.set_measure_start(self.plan.measure_start());
         analysis.set_load_end(now.min(self.plan.measure_end()));
         let summary = analysis.summary(measure_window(self.plan));
 

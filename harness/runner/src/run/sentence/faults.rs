@@ -65,7 +65,7 @@ pub(super) fn describe_faults(trials: &[Judgement]) -> Option<String> {
     })
 }
 
-/// The slowest recovery of the valid trials, as a clause. None if a fault had no recovery, or none caused an outage.
+/// The longest downtime of the valid trials, or else their slowest recovery, as a clause. None if a fault had no recovery, or none caused an outage.
 fn longest_outage(trials: &[Judgement]) -> Option<String> {
     let mut outages = Vec::new();
     for trial in trials.iter().filter(|trial| trial.report.validity().is_valid()) {
@@ -75,7 +75,15 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
             }
         }
     }
-    let (recovery, gap) = outages.into_iter().max()?;
+    let downtime = |recovery: u64, gap: Option<u64>| match gap {
+        Some(gap) if gap >= recovery / 10 * 9 => recovery,
+        Some(gap) if gap >= NOTICEABLE_GAP => gap,
+        Some(_) => 0,
+        None => u64::MAX,
+    };
+    let (recovery, gap) = outages
+        .into_iter()
+        .max_by_key(|(recovery, gap)| (downtime(*recovery, *gap), *recovery))?;
     let time = |nanos: u64| readable_time(nanos as f64);
     // The service counts as down only for the time in which it served nothing.
     Some(match gap {
