@@ -28,6 +28,7 @@ const STATE_BUDGET: &str = "check the causes of the errors. If they are acceptab
 const CHECK_REJECTIONS: &str = "the service rejects the requests as invalid, which may be their own fault: find out why, or expect a `success_rate`";
 const OUTLAST_DEADLINE: &str = "check the causes of the errors; your `success_rate` can judge them if `phases.measure` lasts well beyond the deadline";
 const SEPARATE_FAULTS: &str = "another fault may have prolonged the outage: move the faults apart, or expect a longer `time_to_recover`";
+const SHORTEN_FAULT: &str = "if that fault takes a while to harm, end it sooner and keep it apart from others, or expect a longer `time_to_recover`";
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
 const LOG_IN: &str = "find out why the service denies access after the fault; if the load sends credentials, they have to outlast it or come from a `login`";
@@ -153,6 +154,7 @@ impl Availability {
             _ if is_denied => LOG_IN,
             _ if outage.sign == OutageSign::DeclinedWrites(load) => CHECK_REFUSALS,
             Some(Lapse::Proven) => CHECK_PATH,
+            _ if outage.is_delayed => SHORTEN_FAULT,
             _ if outage.has_ended && outage.row.suspects.len() + outage.row.circumstances.len() > 1 => {
                 SEPARATE_FAULTS
             }

@@ -47,6 +47,8 @@ pub struct JudgedOutage {
     pub lasted: Duration,
     /// Whether the service was serving in the end.
     pub has_ended: bool,
+    /// Whether it began under a fault that the service had been working under.
+    pub is_delayed: bool,
 }
 
 /// What shows an outage.
@@ -124,6 +126,8 @@ struct JudgedLane<'a> {
     standard: Standard,
     /// Whether it is a step that need not be reached.
     is_optional: bool,
+    /// Whether each node of its load has a lane, and so a deadline, of its own.
+    are_nodes_judged: bool,
 }
 
 impl JudgedLane<'_> {
@@ -205,6 +209,9 @@ impl Timeline {
                 && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
         });
 
+        let are_nodes_judged =
+            !clients_move && !has_roles && lanes.keys().any(|lane| matches!(lane, Lane::Node(_)));
+
         // `Lane::Whole` sorts first, so `judged[0]` is the whole load by the time that a node is judged.
         let mut judged: Vec<JudgedLane<'_>> = Vec::new();
         for (&lane, slots) in lanes
@@ -217,7 +224,7 @@ impl Timeline {
                     let limit = promises.error_budget.or(promises.max_routine_errors);
                     standard.budget = standard.budget.map(|share| share.min(limit.unwrap_or(1.0)));
                 }
-                Lane::Node(_) if clients_move || has_roles => continue,
+                Lane::Node(_) if !are_nodes_judged => continue,
                 // All nodes get the same requests, and the whole load is the larger sample.
                 Lane::Node(_) if standard.baseline_error_share <= judged[0].standard.baseline_error_share => {
                     standard.budget = judged[0].standard.budget;
@@ -232,6 +239,7 @@ impl Timeline {
                 slots,
                 standard,
                 is_optional,
+                are_nodes_judged,
             });
         }
         judged

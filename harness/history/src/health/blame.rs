@@ -12,6 +12,8 @@ use crate::time::TrialTime;
 
 /// Fewer successes do not show that a lane was working.
 const MIN_SUCCESSES: u64 = 3;
+/// Successes before an outage are taken for luck, unless the outage would have spared them all less often than this.
+const MAX_CHANCE_OF_LUCK: f64 = 0.001;
 
 /// How a lane fared in one period.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +70,7 @@ impl Fault {
     }
 
     /// Whether an outage ended right after this fault did.
-    pub(super) fn ends_with(&self, last_bad_sent: TrialTime, ended: TrialTime) -> bool {
+    fn ends_with(&self, last_bad_sent: TrialTime, ended: TrialTime) -> bool {
         self.planned_end <= ended + MAX_NOISE_DURATION && last_bad_sent <= self.end + SETTLING_TIME
     }
 }
@@ -155,6 +157,27 @@ impl JudgedLane<'_> {
             && bad.longest_lull < SETTLING_TIME
             && cleared.ends_with(bad.last_sent, course.recovered.unwrap_or(TrialTime::NEVER));
         was_held_up || self.has_served(last_change..bad.first_sent, SETTLING_TIME)
+    }
+
+    /// Whether the outage of `course` began under its suspects after the lane had worked under them. A fault can take a
+    /// while to harm, but nothing then shows that it did.
+    pub(super) fn is_delayed(&self, course: &Course) -> bool {
+        let (Some(bad), Some(last_start)) =
+            (course.bad, course.suspects.iter().map(|fault| fault.begin).max())
+        else {
+            return false;
+        };
+        let began = bad.first_sent;
+        let ended = (course.suspects.iter()).filter(|fault| fault.planned_end <= began + MAX_NOISE_DURATION);
+        if ended.clone().count() == course.suspects.len() {
+            return false;
+        }
+        let quiet = ended.map(|fault| fault.end).fold(last_start, Ord::max)..began;
+
+        let (_, successes) = self.failed_and_served(quiet.clone());
+        let (failed, spared) = self.failed_and_served(began..=bad.last_sent);
+        let chance_of_luck = (spared as f64 / (failed + spared) as f64).powf(successes as f64);
+        self.has_served(quiet, SETTLING_TIME) && chance_of_luck < MAX_CHANCE_OF_LUCK
     }
 
     fn has_served(&self, time: Range<TrialTime>, at_least: Duration) -> bool {

@@ -8,11 +8,19 @@ use std::time::Duration;
 use super::blame::Course;
 use super::detect::{Stretch, Symptom};
 use super::timeline::{Lane, Timeline};
-use super::{Fault, JudgedLane, JudgedOutage, MAX_NOISE_DURATION, OutageSign, SETTLING_TIME};
+use super::{Fault, JudgedLane, JudgedOutage, OutageSign, SETTLING_TIME};
 use crate::outage::{Lapse, Outage};
 use crate::record::FaultRecord;
 use crate::recorded_kind::RecordedKind;
 use crate::time::TrialTime;
+
+/// From when the time allowed for an outage counts.
+#[derive(Clone, Copy)]
+struct Clock<'a> {
+    start: TrialTime,
+    /// The fault that ended then; none if the outage did not begin with any.
+    cause: Option<&'a FaultRecord>,
+}
 
 impl Timeline {
     /// The outages of the trial, the worst first. Slow successes and errors that the file allows are none.
@@ -27,7 +35,7 @@ impl Timeline {
             for lane in &lanes {
                 let courses = lane.courses(&lanes[0], &faults, Symptom::Failed);
                 let outages = courses.split_inclusive(|course| !course.goes_on);
-                found.extend(outages.filter_map(|courses| self.of_lane(load, lane, courses, log)));
+                found.extend(outages.filter_map(|courses| self.of_lane(load, lane, courses, &faults, log)));
             }
             after_load.extend(self.of_read_backs(load, lanes[0].standard.error_budget(), &faults, log));
         }
@@ -53,6 +61,7 @@ impl Timeline {
         load: u16,
         lane: &JudgedLane<'_>,
         courses: &[Course],
+        faults: &[Fault],
         log: &[FaultRecord],
     ) -> Option<JudgedOutage> {
         let courses = &courses[courses.iter().position(|course| course.bad.is_some())?..];
@@ -62,7 +71,14 @@ impl Timeline {
         // Failures that begin after every deadline have no suspect, and count against the recovery from the last fault.
         let suspects = first.suspects.iter().filter(|fault| began <= fault.deadline);
         let last_fault = first.suspects.iter().max_by_key(|fault| fault.end);
-        let cause = suspects.clone().min_by_key(|fault| fault.end).or(last_fault)?;
+        // Its first errors may be routine, so any fault that came before the proof of the outage may be the cause too.
+        let is_proven = |course: &Course| course.bad.is_some_and(|bad| bad.proven_until.is_some());
+        let until_proof = &courses[1..courses.iter().position(is_proven).map_or(1, |index| index + 1)];
+        let causes = (suspects.clone()).chain(until_proof.iter().flat_map(|course| &course.suspects));
+        let cause = (causes
+            .filter(|fault| began <= fault.deadline)
+            .min_by_key(|fault| fault.end))
+        .or(last_fault)?;
         let (failed, served) = lane.failed_and_served(began..=last_failure);
         let mut row = Outage {
             lanes: vec![self.describe(load, lane.lane)],
@@ -86,7 +102,23 @@ impl Timeline {
             }
         }
 
-        let lasted = self.judge(&mut row, lane, courses, cause, log);
+        let is_delayed = lane.is_delayed(first);
+        let clock = if is_delayed {
+            // The outage may as well be the service's own, or the late effect of a fault that is over.
+            let earlier = faults.iter().filter(|fault| began <= fault.deadline);
+            Clock {
+                start: earlier
+                    .map(|fault| fault.end)
+                    .fold(began.min(cause.end), Ord::min),
+                cause: None,
+            }
+        } else {
+            Clock {
+                start: cause.end,
+                cause: Some(&log[cause.index]),
+            }
+        };
+        let lasted = self.judge(&mut row, lane, courses, clock, log);
         let may_be_routine = lane.standard.baseline_error_share > 0.0
             && courses
                 .iter()
@@ -96,7 +128,12 @@ impl Timeline {
             return None;
         }
         let is_declining = lane.slots.iter().any(|slot| slot.last_declined == last_failure);
-        row.text = self.text(&row, lane, (&log[cause.index].name, cause.end), is_declining);
+        let is_delayed = is_delayed && row.lapse == Some(Lapse::Suspected);
+        row.text = if is_delayed {
+            delayed_text(&row)
+        } else {
+            self.text(&row, lane, (&log[cause.index].name, cause.end), is_declining)
+        };
         let serves_at_end = lane.failed_and_served(lane.last_sent() - SETTLING_TIME..).0 == 0;
         Some(JudgedOutage {
             row,
@@ -107,56 +144,61 @@ impl Timeline {
             },
             lasted,
             has_ended: first.recovered.is_some() || serves_at_end,
+            is_delayed,
         })
     }
 
-    /// Whether `fault` suspended or ended a process that the recovery of `lane` needs: one that its requests go to, or the
-    /// victim of the outage's `cause`.
-    fn has_stopped_needed_process(&self, lane: Lane, fault: &FaultRecord, cause: &FaultRecord) -> bool {
-        let servers = match lane {
+    /// Whether `fault` suspended or ended what the recovery of `lane` needs: the processes that its requests go to, or
+    /// the victim of the outage's `cause`.
+    fn has_stopped_needed_process(
+        &self,
+        lane: &JudgedLane<'_>,
+        fault: &FaultRecord,
+        cause: Option<&FaultRecord>,
+    ) -> bool {
+        let servers = match lane.lane {
             Lane::Node(node) => self.contract.nodes.get(usize::from(node)..=usize::from(node)),
             Lane::Whole | Lane::Step(_) => None,
         };
-        let servers = servers.unwrap_or(&self.contract.servers);
-        let is_needed = |victim: &str| {
-            servers.iter().any(|server| server == victim) || cause.targets().any(|other| other == victim)
+        let mut servers = (servers.unwrap_or(&self.contract.servers).iter()).map(String::as_str);
+        let is_victim = |name: &str| {
+            let nodes = fault.scope.victims.iter().map(|victim| victim.node.as_str());
+            fault.targets().chain(nodes).any(|victim| victim == name)
         };
-        let kind = fault.recorded_kind();
-        let nodes = fault.scope.victims.iter().map(|victim| victim.node.as_str());
+        // One server of several explains its own failures. Only lanes for the others show that it explains all of them.
         // A target that names no servers, such as a workload, has no other processes to hit.
+        let has_hit_servers = self.contract.servers.is_empty()
+            || servers.clone().all(is_victim)
+            || (lane.are_nodes_judged && servers.any(is_victim));
+        let kind = fault.recorded_kind();
         (kind.ends_process() || kind == RecordedKind::Pause)
-            && (self.contract.servers.is_empty() || fault.targets().chain(nodes).any(is_needed))
+            && (has_hit_servers || cause.is_some_and(|cause| cause.targets().any(is_victim)))
     }
 
-    /// Sets the deadline and the lapse of `row`, and returns for how long its clock ran. The clock starts at the end of
-    /// `cause`. It stands still during another suspect only if something shows that this one held the recovery up: requests
-    /// that fail anyway do not.
+    /// Sets the deadline and the lapse of `row`, and returns for how long its `clock` ran. That stands still during a
+    /// suspect only if something shows that this one held the recovery up. Requests that fail anyway do not, and neither
+    /// does an outage that ends with it.
     fn judge(
         &self,
         row: &mut Outage,
         lane: &JudgedLane<'_>,
         courses: &[Course],
-        cause: &Fault,
+        clock: Clock<'_>,
         log: &[FaultRecord],
     ) -> Duration {
-        let (began, last_failure) = (row.began, row.last_failure);
         let stops_clock = |fault: &Fault, ended| {
             let has_ended_lull = courses.windows(2).any(|pair| {
+                let opener = pair[1].period.opener;
                 pair[0].is_serving
-                    && pair[1]
-                        .period
-                        .opener
-                        .is_some_and(|next| next.index == fault.index)
+                    && opener.is_some_and(|next| next.index == fault.index)
+                    && !lane.is_delayed(&pair[1])
             });
-            let is_harmful = has_ended_lull
-                || self.has_stopped_needed_process(lane.lane, &log[fault.index], &log[cause.index]);
-            // It may be the cause itself, alone or with the other.
-            let spans_outage =
-                fault.begin <= began + MAX_NOISE_DURATION && fault.ends_with(last_failure, ended);
-            (is_harmful && fault.was_over_by(ended)) || (spans_outage && !fault.is_slowdown)
+            let is_harmful =
+                has_ended_lull || self.has_stopped_needed_process(lane, &log[fault.index], clock.cause);
+            is_harmful && fault.was_over_by(ended)
         };
 
-        let (mut lasted, mut resumed) = (Duration::ZERO, cause.end);
+        let (mut lasted, mut resumed) = (Duration::ZERO, clock.start);
         let mut counts = false;
         for course in courses {
             let period = course.period;
@@ -299,6 +341,7 @@ impl Timeline {
             sign,
             lasted,
             has_ended: false,
+            is_delayed: false,
         })
     }
 
@@ -336,8 +379,21 @@ impl Timeline {
             sign: OutageSign::Silence,
             lasted,
             has_ended: false,
+            is_delayed: false,
         })
     }
+}
+
+/// Describes an outage that is in time only if a fault caused it under which the lane had been working.
+fn delayed_text(row: &Outage) -> String {
+    format!(
+        "{} failed {} of {} requests in {}, too long for a recovery, and nothing shows that {} caused that: it had worked meanwhile",
+        row.lanes[0],
+        row.failed,
+        row.failed + row.served,
+        seconds(row.last_failure.since(row.began)),
+        listed(&row.suspects)
+    )
 }
 
 /// Whether the service itself failed at a time that neither chance nor any fault explains.

@@ -483,7 +483,7 @@ fn another_fault_excuses_an_outage_only_if_the_recovery_may_have_waited_for_it()
         ("slow", (2_000, 14_000), suspected),
         ("slow", (2_000, 11_000), proven),
         ("partition", (2_000, 30_000), proven),
-        ("partition", (2_000, 14_000), None),
+        ("partition", (2_000, 14_000), suspected),
         ("partition", (2_000, 11_000), suspected),
         ("partition", (2_000, 8_000), proven),
         // These begin with the outage, or within it.
@@ -492,7 +492,7 @@ fn another_fault_excuses_an_outage_only_if_the_recovery_may_have_waited_for_it()
         ("slow", (5_000, 14_000), suspected),
         ("slow", (5_500, 14_000), suspected),
         ("slow", (5_500, 11_000), suspected),
-        ("partition", (5_000, 14_000), None),
+        ("partition", (5_000, 14_000), suspected),
         ("partition", (5_000, 11_000), suspected),
         ("partition", (5_500, 30_000), suspected),
         ("partition", (5_500, 14_000), suspected),
@@ -531,11 +531,37 @@ fn a_cleared_fault_answers_for_an_outage_that_begins_later() {
         assert_eq!(rows[0].suspects, ["partition"]);
         assert_eq!(faults[0].recovered_by_load["a"], 7_002 * MILLISECOND);
     }
-    // The kill may have caused this one too, unless it ends with the other fault.
-    for (until, lapse) in [(26_000, None), (29_000, Some(Lapse::Suspected))] {
+    // The kill may have caused this one too, even if it ends with the other fault.
+    for until in [26_000, 29_000] {
         let (rows, _) = beside_a_kill("disk-full", (2_000, 25_000), &[(9_000, until)]);
-        assert_eq!((rows[0].lapse, rows[0].suspects.len()), (lapse, 2));
+        assert_eq!(
+            (rows[0].lapse, rows[0].suspects.len()),
+            (Some(Lapse::Suspected), 2)
+        );
     }
+}
+
+#[test]
+fn a_fault_lends_its_time_only_to_an_outage_that_begins_with_it() {
+    let suspected = Some(Lapse::Suspected);
+    for (during, outage, lapse) in [
+        ((15_000, 30_000), (15_500, 30_000), None),
+        ((15_000, 30_000), (18_000, 30_000), suspected),
+        // It is no longer than any recovery may be.
+        ((15_000, 30_000), (18_000, 22_000), None),
+        // The same, but the kill may be the cause, and its deadline is at 11 s.
+        ((7_000, 30_000), (10_000, 14_000), suspected),
+    ] {
+        let (rows, _) = beside_a_kill("partition", during, &[outage]);
+        assert_eq!(rows[0].lapse, lapse, "{during:?} {outage:?}");
+        assert_eq!(rows[0].text.contains("nothing shows"), lapse.is_some());
+    }
+}
+
+#[test]
+fn a_stray_error_under_a_harmless_fault_does_not_make_it_the_only_suspect() {
+    let (rows, _) = beside_a_kill("partition", (4_800, 15_000), &[(4_950, 15_000)]);
+    assert_eq!(rows[0].lapse, Some(Lapse::Suspected));
 }
 
 #[test]

@@ -90,6 +90,9 @@ pub(super) struct Case {
     pub(super) faults: Vec<Range<u64>>,
     /// Further faults, each with its kind, that change no response. They hit a program that takes no load.
     pub(super) harmless_faults: Vec<(Range<u64>, &'static str)>,
+    /// Whether the nodes are judged together, as when clients follow a leader. The faults then hit only the first node, and
+    /// the harmless ones the last.
+    pub(super) has_leader: bool,
     /// Whether the last fault is a restart. The others are pauses.
     pub(super) ends_with_restart: bool,
     /// Whether the faults were seen to have an effect.
@@ -141,6 +144,7 @@ impl Case {
             end: 0,
             faults: Vec::new(),
             harmless_faults: Vec::new(),
+            has_leader: false,
             ends_with_restart: false,
             have_faults_struck: true,
             troubles: Vec::new(),

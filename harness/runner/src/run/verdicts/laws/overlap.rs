@@ -11,6 +11,7 @@ use super::{plain, seeds};
 use crate::run::worst;
 
 const MAX_FAULTS: usize = 4;
+const HARMLESS_KINDS: [&str; 4] = ["slow", "busy", "partition", "pause"];
 
 impl Case {
     /// The end of the time that no fault touches.
@@ -138,29 +139,92 @@ fn assert_true_verdicts(seeds: Range<u64>) {
     assert!(undecided * 250 <= runs);
 }
 
-/// The same history could come from a correct service that had to wait for that fault, so the run need not fail.
-#[test]
-fn generated_late_recoveries_do_not_pass_if_a_harmless_fault_begins_during_the_outage() {
-    let mut acquitted = Vec::new();
-    for seed in seeds(0..120) {
+/// Asserts that no run passes which `draw` gives a late recovery and a harmless fault. The same history could come from a
+/// correct service that had to wait for that fault, so the run need not fail. `draw` gets a case with one short fault.
+fn assert_none_passes(draw: impl Fn(&mut Case, &mut ChaCha8Rng) -> Range<u64>) {
+    let (mut right, mut wrong, mut undecided) = (0, Vec::new(), 0);
+    for seed in seeds(0..60) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed.rotate_left(16) ^ 2);
         let mut case = Case::draw(seed);
-        let start = case.baseline_end();
-        let fault = start..start + random.random_range(200..2_000);
-        let recovered = fault.end + DEADLINE + case.time_of(10) + random.random_range(3_000..8_000);
-        let from = random.random_range(start + 500 + case.time_of(10)..fault.end + DEADLINE);
-        let harmless = from..random.random_range(from + 500..recovered + 1_000);
-
-        case.harmless_faults = vec![(harmless, pick(random, &["slow", "busy", "partition", "pause"]))];
-        case.troubles = vec![Trouble::total(start..recovered, pick(random, &FAILURES))];
-        case.faults = vec![fault];
-        case.end = recovered + 5_000 + case.time_of(20);
-        if case.judge().exit() == Exit::Pass {
-            println!("a pass for {case:?}");
-            acquitted.push(seed);
+        let start = case.baseline_end() + case.time_of(15) + 3_000;
+        case.faults = Vec::from_iter(Some(start..start + random.random_range(200..2_000)));
+        let outage = draw(&mut case, random);
+        case.end = outage.end + 5_000 + case.time_of(20);
+        case.troubles = vec![Trouble::total(outage, pick(random, &FAILURES))];
+        match case.judge().exit() {
+            Exit::Pass => {
+                println!("a pass for {case:?}");
+                wrong.push(seed);
+            }
+            Exit::Inconclusive => undecided += 1,
+            _ => right += 1,
         }
     }
-    assert!(acquitted.is_empty(), "seeds that pass: {acquitted:?}");
+    println!("{right} right, {} wrong, {undecided} undecided", wrong.len());
+    assert!(wrong.is_empty(), "seeds that pass: {wrong:?}");
+}
+
+impl Case {
+    /// A time that is clearly beyond the deadline of a fault that ended at `end`.
+    fn too_late(&self, end: u64, random: &mut ChaCha8Rng) -> u64 {
+        end + DEADLINE + self.time_of(10) + random.random_range(3_000..8_000)
+    }
+
+    /// Adds a harmless fault of one of these `kinds` that begins during a late recovery, and returns the outage.
+    fn interrupt_late_recovery(&mut self, kinds: &[&'static str], random: &mut ChaCha8Rng) -> Range<u64> {
+        let fault = self.faults[0].clone();
+        let recovered = self.too_late(fault.end, random);
+        let from = random.random_range(fault.start + 500 + self.time_of(10)..fault.end + DEADLINE);
+        let harmless = from..random.random_range(from + 500..recovered + 1_000);
+        self.harmless_faults = vec![(harmless, pick(random, kinds))];
+        fault.start..recovered
+    }
+}
+
+#[test]
+fn generated_late_recoveries_do_not_pass_if_a_harmless_fault_begins_during_the_outage() {
+    assert_none_passes(|case, random| case.interrupt_late_recovery(&HARMLESS_KINDS, random));
+}
+
+#[test]
+fn generated_late_recoveries_do_not_pass_if_another_node_goes_down() {
+    assert_none_passes(|case, random| {
+        (case.nodes, case.has_leader) = (3, true);
+        case.interrupt_late_recovery(&["kill", "pause"], random)
+    });
+}
+
+#[test]
+fn generated_late_recoveries_do_not_pass_if_a_harmless_fault_spans_the_outage() {
+    assert_none_passes(|case, random| {
+        let fault = case.faults[0].clone();
+        let recovered = case.too_late(fault.end, random);
+        // Never at the same moment, which a file may not plan.
+        let from = fault.start + 150 - 100 * random.random_range(0..30);
+        let harmless = from..recovered - random.random_range(0..1_500);
+        case.harmless_faults = vec![(harmless, pick(random, &HARMLESS_KINDS))];
+        fault.start..recovered
+    });
+}
+
+/// The service collapses a while after its fault, or without any.
+#[test]
+fn generated_long_outages_do_not_pass_if_they_begin_under_a_harmless_fault() {
+    assert_none_passes(|case, random| {
+        let fault = case.faults[0].clone();
+        let from = fault.end + random.random_range(500..2_000);
+        let collapse = from + 3_000 + case.time_of(20) + random.random_range(0..3_000);
+        // Errors that are routine, or few requests, can hide when an outage began.
+        (case.routine_errors, case.rate) = (0.0, case.rate.max(10));
+        let has_cause = collapse + 1_000 < fault.end + DEADLINE && random.random_bool(0.7);
+        let recovered = case.too_late(if has_cause { fault.end } else { collapse }, random);
+        if !has_cause {
+            case.faults.clear();
+        }
+        let harmless = from..recovered + 2_000 - random.random_range(0..4_000);
+        case.harmless_faults = vec![(harmless, pick(random, &HARMLESS_KINDS))];
+        collapse..recovered
+    });
 }
 
 #[test]

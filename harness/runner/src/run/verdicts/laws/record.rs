@@ -83,7 +83,7 @@ impl Case {
             (lag + took) * MILLISECOND,
         );
         record.op.load = load;
-        record.op.node = (self.nodes > 1).then_some(node);
+        record.op.node = (self.nodes > 1 && !self.has_leader).then_some(node);
 
         let done = &mut record.done;
         match symptom {
@@ -158,6 +158,8 @@ impl Case {
             let nodes = (0..self.nodes).map(|node| format!("shop-{node}"));
             FaultRecord {
                 target: match (number < self.faults.len(), self.nodes) {
+                    (true, _) if self.has_leader => "shop-0".to_owned(),
+                    (false, count) if self.has_leader => format!("shop-{}", count - 1),
                     (false, _) => "sidecar".to_owned(),
                     (true, 1) => "shop".to_owned(),
                     (true, _) => nodes.collect::<Vec<_>>().join(", "),
