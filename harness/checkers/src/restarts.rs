@@ -1,8 +1,8 @@
-//! Requires that the faults of a disk have tested what is on it.
+//! Requires that crashes and the faults of a disk have tested what is stored.
 //!
 //! A program that survived a disk fault may serve from memory data that never reached its disk, so its reads prove
-//! durability only after a restart. And a power loss tests only data in the directory that loses power, and
-//! only writes so recent that the program may not have synced them in the background.
+//! durability only after a restart. A power loss tests only data in the directory that loses power. And any end of a
+//! process tests only writes so recent that the program may not have saved them in the background.
 
 use tally_consistency::History;
 use tally_history::{Coverage, CrashTrace, FaultRecord, MISSED_DATA_EXTENSION, RecordedKind};
@@ -23,7 +23,7 @@ pub(crate) fn coverage(
         .flatten()
 }
 
-/// The power losses that came while another fault kept the load from the service, and that no recent write is known to
+/// The ends of a process that came while another fault kept the load from the service, and that no recent write is known to
 /// precede. Each has its time and that other fault.
 #[derive(Debug)]
 pub(crate) struct ShieldedLosses<'a>(Vec<(u64, &'a FaultRecord, &'a FaultRecord)>);
@@ -32,14 +32,14 @@ impl<'a> ShieldedLosses<'a> {
     pub(crate) fn new(trial: &'a Trial<'_>) -> Self {
         let losses = trial
             .faults_under_load()
-            .filter(|fault| fault.recorded_kind() == RecordedKind::PowerLoss);
+            .filter(|fault| fault.recorded_kind().ends_process());
         let shielded = losses.filter_map(|loss| {
             let at = loss.effective.as_ref()?.at;
             let recently = at.saturating_sub(RECENT_NANOS);
             let shield = trial
                 .faults
                 .iter()
-                .find(|other| keeps_load_away(other, recently))?;
+                .find(|other| keeps_load_away(other, recently) && !hinders_syncs(other, loss, trial))?;
             Some((at, loss, shield))
         });
         Self(shielded.collect())
@@ -58,7 +58,7 @@ impl<'a> ShieldedLosses<'a> {
         shielded
     }
 
-    /// Drops the power losses that a write with this time of acknowledgement has tested.
+    /// Drops the losses that a write with this time of acknowledgement has tested.
     pub(crate) fn add_write(&mut self, acknowledged: u64) {
         self.0
             .retain(|(at, ..)| !(at.saturating_sub(RECENT_NANOS)..=*at).contains(&acknowledged));
@@ -73,18 +73,30 @@ impl<'a> ShieldedLosses<'a> {
             ),
             0,
             format!(
-                "`{}` held the load up, so the service had time to sync: move the power loss to a time at which writes succeed",
-                shield.name
+                "`{}` held the load up, so the service had time to save its data: move `{}` to a time at which writes succeed",
+                shield.name, loss.name
             ),
         ))
     }
 }
 
-/// Whether `fault` was causing an outage at the time `at`, in which the program was free to sync. One that is paused or
-/// down, or whose disk is faulty, is not: what it had left unsynced is still at stake.
-fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
+/// Whether `fault` keeps the victim of `loss` from saving its data, so that what it had left unsaved is still at stake.
+/// One that is paused or down cannot save, nor one whose disk is faulty, nor one that waits for such a node of its cluster.
+fn hinders_syncs(fault: &FaultRecord, loss: &FaultRecord, trial: &Trial<'_>) -> bool {
     let kind = fault.recorded_kind();
-    let hinders_syncs = kind.ends_process() || kind.is_disk_fault() || kind == RecordedKind::Pause;
+    // A target that names no servers, such as a workload, has only the pods of one cluster.
+    let is_node = |name: &str| {
+        trial.contract.servers.is_empty() || trial.contract.nodes.iter().any(|node| node == name)
+    };
+    let is_near =
+        |name: &str| (loss.targets()).any(|victim| victim == name || (is_node(victim) && is_node(name)));
+    (kind.ends_process() || kind.is_disk_fault() || kind == RecordedKind::Pause)
+        && fault.targets().any(is_near)
+}
+
+/// Whether `fault` was causing an outage at the time `at`. An operator's step that does, such as fencing a primary, is
+/// part of the procedure under test.
+fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
     let end = fault
         .end()
         .unwrap_or(fault.planned.saturating_add(fault.duration));
@@ -92,7 +104,7 @@ fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
         .effective
         .as_ref()
         .is_some_and(|effect| (effect.at..=end).contains(&at));
-    is_in_effect && !hinders_syncs && !fault.had_no_outage()
+    is_in_effect && !fault.is_operator_action() && !fault.had_no_outage()
 }
 
 /// Names a power loss none of whose victims ever took data from its data directory afterwards.

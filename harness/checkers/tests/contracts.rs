@@ -91,8 +91,8 @@ fn a_fault_before_the_first_acknowledged_write_tested_nothing() {
 }
 
 #[test]
-fn a_power_loss_behind_a_cut_needs_a_recent_write() {
-    let is_doubted = |written_at, other_kind| {
+fn a_crash_behind_a_cut_needs_a_recent_write() {
+    let is_doubted = |crash_kind, written_at, (other_kind, other_victim): (_, &str)| {
         let lines = [
             request(0, written_at, json!({ "owed": true })),
             json!({ "kept": { "n": 0, "at": 9000 * MILLISECOND } }),
@@ -118,17 +118,26 @@ fn a_power_loss_behind_a_cut_needs_a_recent_write() {
                 )
             }
         };
-        let faults = vec![fault(other_kind, 1000, 6000), fault("power-loss", 4000, 5000)];
-        let report = checked(&lines, contract_of(load), faults);
+        let mut faults = vec![fault(other_kind, 1000, 6000), fault(crash_kind, 4000, 5000)];
+        (faults[0].target, faults[1].target) = (other_victim.to_owned(), "store".to_owned());
+        faults[0].aftermath.one_way = other_kind == "step";
+        let contract = Contract {
+            servers: vec!["proxy".to_owned()],
+            ..contract_of(load)
+        };
+        let report = checked(&lines, contract, faults);
         let mut situations = report.checkers.iter().flat_map(|result| &result.coverage);
-        situations
-            .any(|coverage| coverage.remedy.is_some() && coverage.situation.contains("before `power-loss`"))
+        situations.any(|coverage| coverage.remedy.is_some() && coverage.situation.contains("500 ms before"))
     };
-    assert!(is_doubted(900, "partition"));
-    assert!(!is_doubted(3800, "partition"));
-    // The program could not sync meanwhile.
-    assert!(!is_doubted(900, "pause"));
-    assert!(!is_doubted(900, "disk-fail"));
+    for kind in ["power-loss", "kill", "stop", "memory"] {
+        assert!(is_doubted(kind, 900, ("partition", "store")));
+        assert!(is_doubted(kind, 900, ("pause", "proxy")));
+        assert!(!is_doubted(kind, 3800, ("partition", "store")));
+        assert!(!is_doubted(kind, 900, ("step", "store")));
+        // The program could not sync meanwhile.
+        assert!(!is_doubted(kind, 900, ("pause", "store")));
+        assert!(!is_doubted(kind, 900, ("disk-fail", "store")));
+    }
 }
 
 /// A fault from 100 ms to 200 ms.
