@@ -14,6 +14,13 @@ impl FaultError {
     pub fn of(error: impl std::fmt::Display) -> Self {
         Self(error.to_string())
     }
+
+    /// The error of a pause that did not hold its `victim` until the end.
+    pub fn woken(victim: &str) -> Self {
+        Self(format!(
+            "something else resumed `{victim}` before the pause was over; turn off what does that, such as a watchdog"
+        ))
+    }
 }
 
 impl From<String> for FaultError {

@@ -179,7 +179,9 @@ impl<'a> ProgramFault<'a> {
         for (index, state) in self.programs.states().iter().enumerate() {
             if self.injection.selector.among.contains(&state.program) {
                 self.programs.await_view(index, EFFECT_TIMEOUT, &|now| {
-                    now.phase != Phase::Killed || now.last_hold.is_none_or(|(_, until)| until > soon)
+                    // The restart after a kill for memory is never far off, even if that kill has only just happened.
+                    let is_distant = |(kind, until)| kind != HoldKind::Memory && until > soon;
+                    now.phase != Phase::Killed || now.last_hold.is_none_or(is_distant)
                 });
             }
         }
@@ -497,11 +499,15 @@ impl Fault for ProgramFault<'_> {
             Action::Kill => {
                 let views =
                     self.await_victims("killed", EFFECT_TIMEOUT, |before, now| now.kills > before.kills)?;
-                let gone = self
-                    .victims
-                    .iter()
-                    .zip(&views)
-                    .map(|(victim, view)| Self::prove_gone(victim, view));
+                let gone = self.victims.iter().zip(&views).map(|(victim, view)| {
+                    if view.plain_kills == victim.before.plain_kills {
+                        return Err(FaultError(format!(
+                            "another fault ended `{}` first; move the kill to a time at which it runs",
+                            victim.label
+                        )));
+                    }
+                    Self::prove_gone(victim, view)
+                });
                 gone.collect::<Result<_, _>>()?
             }
             Action::Pause => {
@@ -569,6 +575,13 @@ impl Fault for ProgramFault<'_> {
                     parts.push(problem.to_string());
                     FaultError(parts.join("; "))
                 })?;
+        }
+
+        let was_woken = |victim: &&Victim| self.programs.view(victim.index).wakeups > victim.before.wakeups;
+        if self.action == Action::Pause
+            && let Some(victim) = self.victims.iter().find(was_woken)
+        {
+            return Err(FaultError::woken(&victim.label));
         }
 
         let at = self.injection.cx.now();

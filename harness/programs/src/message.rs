@@ -152,6 +152,8 @@ pub(crate) enum Event {
     PowerLost(Result<Loss, String>),
     /// All its processes are stopped; the value is their number.
     Paused(usize),
+    /// Something else has resumed it during its pause. Sent before the pause ends.
+    Woken,
     /// It was resumed.
     Resumed,
     /// A fault of this kind keeps the program paused or down for this long. Precedes the report of that state.

@@ -68,6 +68,8 @@ fn main() {
     let trials = trials! {
         with_python: faults::a_wrapper_does_not_save_its_server,
         with_python: faults::a_paused_server_is_silent_until_it_is_resumed,
+        plain: faults::a_pause_that_something_else_ends_is_not_confirmed,
+        plain: faults::a_kill_does_not_take_another_end_as_its_effect,
         with_python: faults::a_server_that_outlives_its_program_is_reported,
         with_python: faults::a_greedy_program_is_killed_for_its_memory,
         with_nginx: software::workers_of_nginx_do_not_outlive_their_master,

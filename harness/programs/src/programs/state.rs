@@ -118,9 +118,13 @@ pub(crate) struct View {
     pub(crate) driver_exits: BTreeMap<bool, DriverExitsView>,
     pub(crate) starts: u32,
     pub(crate) kills: u32,
+    /// How many of those ends were due to a `kill`, and not to another kind of fault.
+    pub(crate) plain_kills: u32,
     pub(crate) killed_at: Option<Instant>,
     pub(crate) pauses: u32,
     pub(crate) resumes: u32,
+    /// How often it was found running during a pause.
+    pub(crate) wakeups: u32,
     pub(crate) resumed_at: Option<Instant>,
     /// How it first exited after an error of its disk, and how often it has.
     pub(crate) excused_exits: Option<(String, u32)>,
@@ -219,6 +223,7 @@ impl View {
             }
             Event::Killed(how, is_port_open) => {
                 self.kills += 1;
+                self.plain_kills += u32::from(matches!(self.last_hold, Some((HoldKind::Kill, _))));
                 self.killed_at = Some(Instant::now());
                 self.is_port_open = is_port_open;
                 self.phase = Phase::Killed;
@@ -258,6 +263,7 @@ impl View {
                 self.paused_processes = paused_processes;
                 self.phase = Phase::Paused;
             }
+            Event::Woken => self.wakeups += 1,
             Event::Resumed => {
                 self.resumes += 1;
                 self.resumed_at = Some(Instant::now());

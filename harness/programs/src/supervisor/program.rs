@@ -263,6 +263,8 @@ impl Supervisor {
     /// program.
     fn apply(&mut self, instruction: Option<Instruction>) {
         self.note_interference();
+        // An instruction may end the pause, or stop the program anew.
+        self.verify_pause();
         if self.config.hosts_driver {
             // An exit before this instruction is not its effect.
             self.copy_pending_output();
@@ -328,8 +330,23 @@ impl Supervisor {
         self.goal = Goal::Stop(Stopping::begin(stop, downtime, self.main_process));
     }
 
+    /// Reports if a program that was seen to be stopped no longer is.
+    fn verify_pause(&self) {
+        if matches!(
+            self.goal,
+            Goal::Pause {
+                is_reported: true,
+                ..
+            }
+        ) && !self.tree.processes().iter().all(Process::is_stopped)
+        {
+            report(&Event::Woken);
+        }
+    }
+
     /// Ends a pause, and begins the shutdown that has waited for it.
     fn resume(&mut self) {
+        self.verify_pause();
         self.goal = Goal::Run;
         if let Some((stop, downtime)) = self.deferred_stop.take() {
             self.begin_stop(stop, downtime);

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use tally_core::{Fault, Injection, Pick, ProcessFault, Selector, Silent, Stop, StopSignal};
+use tally_core::{Fault, FaultError, Injection, Pick, ProcessFault, Selector, Silent, Stop, StopSignal};
 use tally_history::FaultRecord;
 use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
 use tempfile::tempdir;
@@ -95,6 +95,52 @@ pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
     });
     assert_eq!(programs.states()[0].phase, Phase::Running);
     assert_eq!(programs.states()[0].process, process);
+    programs.stop().unwrap();
+}
+
+pub(crate) fn a_pause_that_something_else_ends_is_not_confirmed() {
+    for is_woken in [true, false] {
+        let folder = tempdir().unwrap();
+        let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
+        let ready = |_: &State| Ok::<(), String>(());
+        // The trial counts as cancelled, so the pause ends as soon as its end is awaited.
+        let (store, cx) = (one("store"), Silent(|| 0, || true));
+        let injection = Injection::new("freeze", &store, Duration::from_hours(1), &cx);
+        let mut pause = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
+        pause.set_up().unwrap();
+        pause.inject().unwrap();
+        injection
+            .poll(LONG, || {
+                Ok((programs.states()[0].phase == Phase::Paused).then(String::new))
+            })
+            .unwrap();
+        if is_woken {
+            let process = numbers(folder.path()).unwrap()[0];
+            tally_supervisor::signal(process, tally_supervisor::Signal::CONT);
+        }
+        pause.recover().unwrap();
+        let problem = pause.confirm_recovery().err();
+        assert_eq!(problem, is_woken.then(|| FaultError::woken("store")));
+        programs.stop().unwrap();
+    }
+}
+
+/// The program is ended for its memory between the choice of the victim and the kill.
+pub(crate) fn a_kill_does_not_take_another_end_as_its_effect() {
+    let folder = tempdir().unwrap();
+    let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
+    let ready = |_: &State| Ok::<(), String>(());
+    let (store, cx) = (one("store"), Silent(|| 0, || false));
+    let injection = Injection::new("overlapping", &store, LONG, &cx);
+    let [mut crash, mut limit] = [ProcessFault::Kill, ProcessFault::LimitMemory(1)]
+        .map(|kind| ProgramFault::new(&programs, kind, injection, &ready));
+    crash.set_up().unwrap();
+    limit.set_up().unwrap();
+    limit.inject().unwrap();
+    limit.confirm_effect().unwrap();
+
+    let problem = crash.confirm_effect().unwrap_err().0;
+    assert!(problem.contains("another fault ended `store`"), "{problem}");
     programs.stop().unwrap();
 }
 

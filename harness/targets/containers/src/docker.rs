@@ -228,6 +228,10 @@ impl Engine for Docker {
         Ok(true)
     }
 
+    fn is_woken(&self, instance: &Instance) -> bool {
+        instance.machine.is_none() && self.is_paused(instance) == Ok(false)
+    }
+
     fn resume(&self, instance: &Instance) -> Result<bool, String> {
         let has_node_agent = instance.machine.is_some();
         if has_node_agent {

@@ -174,6 +174,11 @@ pub trait Engine: Debug + Send + Sync {
         Ok(false)
     }
 
+    /// Whether something else has ended a [`pause`](Self::pause). False if it leaves pauses to the agent.
+    fn is_woken(&self, _instance: &Instance) -> bool {
+        false
+    }
+
     /// Ends a [`pause`](Self::pause). False if it leaves that to the agent.
     fn resume(&self, _instance: &Instance) -> Result<bool, String> {
         Ok(false)

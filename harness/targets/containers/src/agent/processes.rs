@@ -50,6 +50,11 @@ fn processes_of(id: &str) -> Vec<Process> {
     found
 }
 
+/// A process in uninterruptible sleep (state `D`) counts as stopped, because it stops before it runs again.
+const fn is_paused(process: &Process) -> bool {
+    process.is_stopped() || process.state == 'D'
+}
+
 fn no_process_error() -> io::Error {
     io::Error::other("no process of the container is visible")
 }
@@ -141,13 +146,17 @@ impl<'a> Container<'a> {
         )))
     }
 
-    /// Stops all processes, and returns their number. A process in uninterruptible sleep (state `D`) counts as stopped,
-    /// because it stops before it runs again.
+    /// Stops all processes, and returns their number.
     pub fn pause(self) -> io::Result<usize> {
-        let count = self.signal_until(Signal::STOP, |process| {
-            process.is_stopped() || process.state == 'D'
-        })?;
+        let count = self.signal_until(Signal::STOP, is_paused)?;
         (count > 0).then_some(count).ok_or_else(no_process_error)
+    }
+
+    /// Whether its first process runs. Others may run during a pause, because the engine starts them for health checks.
+    pub(super) fn is_awake(self) -> bool {
+        processes_of(self.id)
+            .first()
+            .is_some_and(|process| !is_paused(process))
     }
 
     /// Returns the number of its processes once none is stopped.

@@ -72,7 +72,7 @@ pub(crate) enum Call {
     HealHttp(u64),
     /// Returns the report of a tap, or the counts of a fault of requests.
     Report(u64),
-    /// Ends a fault. Returns the report of a tap.
+    /// Ends a fault. Returns the report of a tap, or whether something else had ended a pause.
     End(u64),
     /// Like `End`, for a tap whose held packets must not go to `stale` addresses.
     Close { id: u64, stale: Vec<IpAddr> },

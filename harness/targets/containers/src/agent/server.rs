@@ -292,10 +292,11 @@ impl Server {
         let fault = lock(&self.faults).remove(&id);
         if let Some(ActiveFault::Pause(container)) = &fault {
             let mut paused = lock(&self.paused);
+            let was_woken = Container::new(container).is_awake();
             if paused.release(&id.to_string(), container, HoldKind::Pause) {
                 Container::new(container).resume()?;
             }
-            return Ok(Value::Null);
+            return Ok(json!(was_woken));
         }
         fault.map_or(Ok(Value::Null), |fault| fault.end(stale))
     }

@@ -77,6 +77,8 @@ struct ActiveVictim {
     pause_id: u64,
     /// Whether it stays down until Tally ends the fault.
     is_held_down: bool,
+    /// Whether something else had resumed it by the end of its pause.
+    was_woken: bool,
 }
 
 impl ActiveVictim {
@@ -217,6 +219,7 @@ impl<'a> ContainerFault<'a> {
                 before,
                 pause_id: fleet.next_id(),
                 is_held_down: false,
+                was_woken: false,
             });
         }
         self.for_each_victim(Self::disrupt)
@@ -349,14 +352,20 @@ impl<'a> ContainerFault<'a> {
         Ok(None)
     }
 
-    fn resume(&self, victim: &ActiveVictim) -> Result<(), String> {
+    fn resume(&self, victim: &mut ActiveVictim) -> Result<(), String> {
         let fleet = self.subject.fleet();
+        victim.was_woken = fleet.engine.is_woken(&victim.before);
         if fleet.engine.resume(&victim.before)? {
             return Ok(());
         }
         let end = Call::End(victim.pause_id);
-        let Err(agent_error) = fleet.agent(&victim.before, &|| false)?.call::<()>(&end) else {
-            return Ok(());
+        let agent_error = match fleet.agent(&victim.before, &|| false)?.call::<Option<bool>>(&end) {
+            // The agent no longer knows a pause that has expired.
+            Ok(was_woken) => {
+                victim.was_woken = was_woken == Some(true);
+                return Ok(());
+            }
+            Err(error) => error,
         };
 
         // Stopped processes outlive an agent that is killed, so another one takes the pause over and ends it.
@@ -366,9 +375,11 @@ impl<'a> ContainerFault<'a> {
                 container: victim.before.container.clone(),
                 limit: EXPIRY_MARGIN,
             };
-            let ended = agent.call::<usize>(&pause).and_then(|_| agent.call::<()>(&end));
+            let ended = agent
+                .call::<usize>(&pause)
+                .and_then(|_| agent.call::<Option<bool>>(&end));
             agent.stop();
-            ended
+            ended.map(drop)
         });
         resumed.map_err(|why| {
             let what = format!(
@@ -510,6 +521,9 @@ impl Fault for ContainerFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         self.for_each_victim(Self::wait_until_ready)?;
+        if let Some(victim) = self.active.iter().find(|victim| victim.was_woken) {
+            return Err(FaultError::woken(&self.subject.fleet().names[victim.node]));
+        }
         self.active.clear();
         let evidence = self.take_evidence();
         Ok(self.injection.recovery(evidence))
