@@ -217,6 +217,35 @@ that = "body == 'n-0 {{ host.n-1 }} 80'"
 }
 
 #[test]
+fn nodes_that_are_told_of_each_other_and_never_talk_are_no_cluster() {
+    if !has_namespaces() {
+        return;
+    }
+    let _turn = service_turn();
+    for (seed, exit) in [("{{ host.n-0 }}", 3), ("{{ port.n-0 }}", 3), ("none", 0)] {
+        let nodes = r#"
+target = { program = "n", links = "namespaces" }
+[[program]]
+name = "n"
+count = 2
+environment.SEED = "ADDRESS"
+command = ["python3", "-m", "http.server", "{{ port }}"]
+"#;
+        let sandbox = Sandbox::new();
+        let text = format!("{HEAD}{nodes}").replace("ADDRESS", seed);
+        sandbox.write(
+            "own.toml",
+            &text.replace("measure = \"5s\"", "measure = \"500ms\""),
+        );
+        let done = sandbox.tally(&["run", "own.toml"]).expect_of_run(exit);
+        assert_has(
+            &(done.out + &done.err),
+            &["n-0 never exchanged a packet with n-1"],
+        );
+    }
+}
+
+#[test]
 fn programs_that_refer_to_each_other_get_the_same_ports() {
     if !has_namespaces() {
         return;

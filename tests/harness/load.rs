@@ -275,6 +275,25 @@ fn a_running_server_gets_load_only_if_the_program_does_not_need_its_port() {
     }
 }
 
+#[test]
+fn a_kill_is_not_confirmed_if_another_server_goes_on_serving() {
+    let _turn = service_turn();
+    let sandbox = Sandbox::new();
+    let other = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let experiment = format!(
+        r#"version = 1
+        name = "old"
+        phases = {{ warmup = "0s", measure = "1s" }}
+        target.url = "http://{}"
+        program = [{{ name = "new", command = ["sleep", "60"], ready.command = ["true"] }}]
+        load = [{{ name = "list", rate = "20/s", request = "GET /" }}]
+        fault = [{{ name = "crash", kind = "kill", at = "300ms", for = "200ms" }}]"#,
+        other.address
+    );
+    let done = sandbox.tally(&["run", &sandbox.write("old.toml", &experiment)]);
+    super::flow::says(&done.expect(3), "the load did not notice it");
+}
+
 /// `timeout` applies to Tally's own requests too: the readiness check, and reading back writes.
 #[test]
 fn a_slow_service_is_ready_and_read_back() {

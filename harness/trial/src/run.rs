@@ -209,6 +209,7 @@ impl Running<'_> {
             }
 
             self.load.complete(&mut faults);
+            self.deployment.review_faults(&mut faults);
             for fault in &faults {
                 self.trial.write(|writer| writer.fault(fault));
             }

@@ -86,6 +86,9 @@ pub trait Deployment: Sync {
     /// Restarts parts that are not under test. Called repeatedly, on the thread that called [`Target::start`].
     fn maintain(&self) {}
 
+    /// Sets the `problem` of each fault that took effect, but is not shown to have met the load. The faults have their outages.
+    fn review_faults(&self, _faults: &mut [FaultRecord]) {}
+
     /// Called once load and faults are over. Describes what has not come back; that fails the trial.
     fn check_recovery(&self, _faults: &[FaultRecord]) -> Option<Crash> {
         None

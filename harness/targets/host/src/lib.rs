@@ -6,6 +6,7 @@ mod external;
 mod fault;
 mod listed;
 mod local;
+mod other_server;
 mod peers;
 mod programs;
 mod routes;

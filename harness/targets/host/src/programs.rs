@@ -1,10 +1,9 @@
 //! A service made of programs that Tally starts for each trial.
 
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::time::Duration;
+use std::net::{Ipv4Addr, SocketAddr};
 
-use tally_config::{Program, Service};
+use tally_config::Service;
 use tally_core::{Capabilities, Context as _, FaultSpec};
 use tally_history::{DataAccess, Doubt, FaultRecord, Sample, remove_data};
 use tally_load::{address, scope, startup_fault};
@@ -13,7 +12,7 @@ use tally_trial::{Crash, Deployment, Load, Memory, Target, Trial, TrialError};
 
 use crate::cluster::Cluster;
 use crate::local::{LocalService, stayed_down};
-use crate::{disks, switched};
+use crate::{disks, other_server, switched};
 
 /// A service that Tally starts from its commands.
 #[derive(Clone, Copy, Debug)]
@@ -55,7 +54,7 @@ impl ProgramsTarget<'_> {
             }
         };
         require_free_ports(service)?;
-        let other_server = find_other_server(service, &addresses)?;
+        let other_server = other_server::find(service, &addresses)?;
         // Listed before Tally opens ports of its own.
         let host_ports = tally_programs::loopback_listeners();
         let local = LocalService::new(trial, service, url, addresses, scope)?;
@@ -176,6 +175,12 @@ impl Deployment for RunningPrograms<'_> {
         Some(sample)
     }
 
+    fn review_faults(&self, faults: &mut [FaultRecord]) {
+        if let Some(address) = self.other_server {
+            other_server::review_faults(address, faults);
+        }
+    }
+
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
         if let Some(why) = self.start_failure.as_ref()
             && self.cluster.programs.crashed().is_empty()
@@ -262,7 +267,9 @@ impl Deployment for RunningPrograms<'_> {
 
     /// Stops the programs. Their data stays until the verdict is known.
     fn stop(self: Box<Self>) -> Result<(), String> {
-        let cut_off = self.cut_off_servers();
+        let network = self.service.routes.network.as_ref();
+        let cut_off = (self.cut_off_servers())
+            .or_else(|| switched::unformed_cluster(&self.service.client.service, network?));
         let log = self.service.client.logs.join("network.log");
         let stopped = self.cluster.stop();
         // Recorded last, so that no supervisor replaces it.
@@ -289,32 +296,4 @@ fn require_free_ports(service: &Service) -> Result<(), TrialError> {
         }
     }
     Ok(())
-}
-
-/// The local address of the URL on which a server already listens. That may be a proxy in front of the program, unless
-/// the port is in the program's command, which is an error.
-fn find_other_server(service: &Service, addresses: &[SocketAddr]) -> Result<Option<SocketAddr>, TrialError> {
-    let taken = addresses.iter().copied().find(|address| {
-        let is_local = address.ip().is_loopback() || address.ip().is_unspecified();
-        is_local && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok()
-    });
-    if let Some(address) = taken {
-        let port = address.port().to_string();
-        let mut words = service
-            .programs
-            .iter()
-            .filter(|program| program.name == service.first_target_name())
-            .flat_map(Program::templates);
-        let is_in_command = words.any(|word| {
-            word.text()
-                .split(|c: char| !c.is_ascii_digit())
-                .any(|number| number == port)
-        });
-        if is_in_command {
-            return Err(TrialError::Setup(format!(
-                "another program already listens on {address}: end it, or leave `command` out to test that one"
-            )));
-        }
-    }
-    Ok(taken)
 }

@@ -4,12 +4,13 @@
 //! The alternative is a TCP proxy, which sees only the connections that are pointed at its ports.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use tally_config::{LOAD, Link, LinkMode, Port, Program, Service, node_address};
 use tally_core::{FaultSpec, NetworkFault};
 use tally_history::Doubt;
 use tally_network::{Host, Layout, NAMESPACES_NEED, Network};
-use tally_request::Scope;
+use tally_request::{Scope, Template};
 use tally_trial::TrialError;
 
 /// File descriptors to allow for each node: those of the switch, and spare sockets.
@@ -136,18 +137,18 @@ pub(crate) fn cut_off_servers(network: &Network, host_ports: &BTreeSet<u16>) -> 
     Some(doubt.untested())
 }
 
-/// Warns of `dropped` packets, and of each cluster whose nodes have not all talked to each other, not even through other nodes.
-pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Vec<(String, String)> {
-    let nodes = &service.programs;
-    let mut warnings = Vec::new();
-    if dropped > 0 {
-        warnings.push((
-            format!("Tally could not keep up with the traffic between the nodes, and dropped {dropped} packet(s); the timings of this trial are invalid, but checks of correctness still count"),
-            "lower the load, or allow larger buffers: `sudo sysctl net.core.rmem_max=33554432`".to_owned(),
-        ));
-    }
+/// A cluster whose nodes have not all talked to each other, not even through other nodes.
+struct Split {
+    /// Names the nodes.
+    text: String,
+    /// Whether their configuration names each other, so that they are meant to talk.
+    are_peers: bool,
+}
 
+fn splits(service: &Service, network: &Network) -> Vec<Split> {
+    let nodes = &service.programs;
     let indices: Vec<usize> = (0..nodes.len()).collect();
+    let mut splits = Vec::new();
     for cluster in indices.chunk_by(|one, next| nodes[*one].group() == nodes[*next].group()) {
         // Find all nodes that traffic connects to the cluster's first node, directly or through others.
         let mut reached = BTreeSet::from([cluster[0]]);
@@ -160,17 +161,68 @@ pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Ve
             }
         }
 
-        let unreached: Vec<&str> = cluster
-            .iter()
-            .filter(|node| !reached.contains(node))
-            .map(|node| nodes[*node].name.as_str())
-            .collect();
-        if !unreached.is_empty() {
-            warnings.push((
-                format!("{} never exchanged a packet with {}, so they may not have formed a cluster", nodes[cluster[0]].name, unreached.join(", ")),
-                "if they should talk, read their logs; servers that find each other through a fixed port need `{{ host }}` as their address".to_owned(),
-            ));
+        let (near, far): (Vec<usize>, Vec<usize>) = cluster.iter().partition(|node| reached.contains(*node));
+        if !far.is_empty() {
+            let names: Vec<&str> = far.iter().map(|node| nodes[*node].name.as_str()).collect();
+            let are_peers = |one, other| refers_to(service, one, other) || refers_to(service, other, one);
+            splits.push(Split {
+                text: format!(
+                    "{} never exchanged a packet with {}, so they may not have formed a cluster",
+                    nodes[cluster[0]].name,
+                    names.join(", ")
+                ),
+                are_peers: (near.iter()).any(|one| far.iter().any(|other| are_peers(*one, *other))),
+            });
         }
     }
+    splits
+}
+
+/// Whether the configuration of the node with the index `from` has a port or the address of the node `to`.
+fn refers_to(service: &Service, from: usize, to: usize) -> bool {
+    let (nodes, ports) = (&service.programs, service.ports());
+    let (node, address) = (&nodes[from], Ipv4Addr::from(node_address(to)).to_string());
+    let is_port = |key: &str| {
+        ports
+            .iter()
+            .any(|(owner, port)| *owner == nodes[to].name && port.key == key)
+    };
+    let has_address = |template: &Template| {
+        let text = template.text();
+        let mut words = text.split(|c: char| !c.is_ascii_digit() && c != '.');
+        words.any(|word| word == address)
+    };
+    node.port_references().any(is_port) || node.templates().any(has_address)
+}
+
+/// The doubt about nodes that were given each other's addresses and never talked. Separate servers were tested, not a cluster.
+pub(crate) fn unformed_cluster(service: &Service, network: &Network) -> Option<Doubt> {
+    let split = splits(service, network)
+        .into_iter()
+        .find(|split| split.are_peers)?;
+    Some(
+        Doubt::new(
+            split.text,
+            "read their logs, and check how they are told of each other",
+        )
+        .untested(),
+    )
+}
+
+/// Warns of `dropped` packets, and of nodes that never talked and may be independent replicas.
+pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Vec<(String, String)> {
+    let mut warnings = Vec::new();
+    if dropped > 0 {
+        warnings.push((
+            format!("Tally could not keep up with the traffic between the nodes, and dropped {dropped} packet(s); the timings of this trial are invalid, but checks of correctness still count"),
+            "lower the load, or allow larger buffers: `sudo sysctl net.core.rmem_max=33554432`".to_owned(),
+        ));
+    }
+
+    let remedy = "if they should talk, read their logs; servers that find each other through a fixed port need `{{ host }}` as their address";
+    let replicas = splits(service, network)
+        .into_iter()
+        .filter(|split| !split.are_peers);
+    warnings.extend(replicas.map(|split| (split.text, remedy.to_owned())));
     warnings
 }
