@@ -172,17 +172,15 @@ that = "success_rate < 50%"
     }
 }
 
-/// Logs each request in its folder. It keeps its keys in the directory `sys.argv[3]`: as synced lines of one file, or as
-/// names of files, which it lists at its start or looks up on demand.
+/// Logs each request in its folder, and reads that log at its start. It keeps its keys in the directory `sys.argv[3]`.
 const KEY_STORE: &str = r#"
 import http.server, os, sys
-port, folder, data, form = sys.argv[1:]
+port, folder, data = sys.argv[1:]
 os.chdir(data)
-if os.path.exists(folder + "/pid"): open(folder + "/pid").read()
-with open(folder + "/pid", "w") as file: print(os.getpid(), file=file, flush=True); os.fsync(file)
+if os.path.exists(folder + "/log"): open(folder + "/log").read()
 lines = open("keys", "a+")
 lines.seek(0)
-keys = set(os.listdir() if form == "listed" else lines.read().split())
+keys = set(lines.read().split())
 class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         if self.command == "PUT":
@@ -191,9 +189,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         key = self.path[1:]
         if self.command == "PUT":
             keys.add(key)
-            if form == "lines": print(key, file=lines, flush=True); os.fsync(lines)
-            else: open(key, "w").close()
-        is_there = not key or key in keys or (form == "looked-up" and os.path.exists(key))
+            print(key, file=lines, flush=True); os.fsync(lines)
+        is_there = not key or key in keys
         self.send_response(200 if is_there else 404); self.end_headers()
         if is_there: self.wfile.write(key.encode())
     do_PUT = do_GET
@@ -201,7 +198,8 @@ http.server.HTTPServer.request_queue_size = 256
 http.server.HTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
 "#;
 
-fn assert_power_loss_tests_only_data_in_the_folder(form: &str) {
+#[test]
+fn a_log_in_the_folder_does_not_show_that_a_power_loss_reached_the_data() {
     if !can_run(&["python3"]) {
         return;
     }
@@ -213,29 +211,86 @@ fn assert_power_loss_tests_only_data_in_the_folder(form: &str) {
         let text = r#"version = 1
 name = "x"
 phases = { warmup = "0s", measure = "2s", drain = "5s" }
-target.command = ["python3", "store.py", "{{ port }}", "{{ folder }}", "DATA", "FORM"]
+target.command = ["python3", "store.py", "{{ port }}", "{{ folder }}", "DATA"]
 load = [{ name = "put", users = 1, think = "50ms", request = "PUT /{{ id }}" }]
 check = [{ name = "kept", when = "after", request = "GET /{{ id }}", that = "body == id" }]
 fault = [{ name = "blackout", kind = "power-loss", at = "1s", for = "10ms" }]
 expect = [{ that = "lost == 0" }]
 "#;
-        let file = sandbox.write("x.toml", &text.replace("DATA", data).replace("FORM", form));
-        let out = sandbox.tally(&["run", &file]).expect_of_run(exit).out;
-        assert_eq!(out.contains("and not only its log"), exit == 3, "{form}: {out}");
+        let file = sandbox.write("x.toml", &text.replace("DATA", data));
+        let done = sandbox.tally(&["run", &file]).expect_of_run(exit);
+        if exit == 3 {
+            super::flow::says(&done, "the service still had the data");
+        }
         sandbox.tally(&["check", "latest"]).expect(exit);
     }
 }
 
-#[test]
-fn a_log_in_the_folder_does_not_show_that_a_power_loss_reached_the_data() {
-    assert_power_loss_tests_only_data_in_the_folder("lines");
+/// Keeps a list in an SQLite database in the directory `sys.argv[1]`, and a log in `sys.argv[2]`.
+const LIST_STORE: &str = r#"
+import json, sqlite3, sys
+db = sqlite3.connect(sys.argv[1] + "/db", isolation_level=None)
+db.executescript("PRAGMA journal_mode = TRUNCATE; CREATE TABLE IF NOT EXISTS items (key, value INTEGER)")
+log = open(sys.argv[2] + "/log", "a", buffering=1)
+STATEMENTS = {
+    "add": "INSERT INTO items VALUES (?, ?)",
+    "list": "SELECT value FROM items WHERE key = ?",
+    "take": "SELECT value FROM items WHERE key = ? ORDER BY rowid LIMIT 1",
+    "clear": "DELETE FROM items",
 }
+for line in sys.stdin:
+    call = json.loads(line)
+    print(call["op"], file=log)
+    value = [row[0] for row in db.execute(STATEMENTS.get(call["op"], "SELECT 1"), call["args"])]
+    if call["op"] == "take":
+        value = value[0] if value else None
+        db.execute("DELETE FROM items WHERE key = ? AND value = ?", [*call["args"], value])
+    if call["op"] == "clear": print(db.execute("SELECT changes()").fetchone()[0], file=open("cleared", "w"))
+    print(json.dumps({"id": call["id"], "outcome": "ok", "value": value}), flush=True)
+"#;
 
 #[test]
 #[ignore = "long: run with --ignored"]
-fn names_of_files_are_data_that_a_power_loss_reaches() {
-    for form in ["listed", "looked-up"] {
-        assert_power_loss_tests_only_data_in_the_folder(form);
+fn models_and_scenarios_pass_a_power_loss_only_with_their_data_in_the_folder() {
+    const SCENARIO: &str = r#"steps = [{ name = "add", request = "add {{ id }} 7", effect = "write" }]
+teardown = [{ name = "clear", request = "clear" }]
+[[check]]
+name = "kept"
+when = "after"
+request = "list {{ id }}"
+that = "json('$[0]') == 7""#;
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for load in [
+        "model = 'set'\nadd = 'add {{ key }} {{ value }}'\nread = 'list {{ key }}'",
+        "model = 'queue'\nenqueue = 'add {{ key }} {{ value }}'\ndequeue = 'take {{ key }}'",
+        SCENARIO,
+    ] {
+        for (data, exit) in [("{{ folder }}", 0), (".", 3)] {
+            let sandbox = Sandbox::new();
+            sandbox.write("store.py", LIST_STORE);
+            let text = r#"version = 1
+name = "x"
+phases = { warmup = "0s", measure = "4s", drain = "2s" }
+target.driver = ["python3", "store.py", "DATA", "{{ folder }}"]
+fault = [{ name = "blackout", kind = "power-loss", at = "2s", for = "10ms" }]
+[[load]]
+name = "items"
+rate = "20/s"
+"#;
+            let file = sandbox.write("x.toml", &(text.replace("DATA", data) + load));
+            let done = sandbox.tally(&["run", &file]).expect_of_run(exit);
+            if exit == 3 {
+                super::flow::says(&done, "the service still had the data");
+            }
+            if load == SCENARIO {
+                // The teardown meets the data that was tested.
+                let cleared = std::fs::read_to_string(sandbox.path("cleared")).unwrap();
+                assert_ne!(cleared.trim(), "0");
+            }
+        }
     }
 }
 

@@ -107,24 +107,34 @@ fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
     is_in_effect && !fault.is_operator_action() && !fault.had_no_outage()
 }
 
-/// Names a power loss none of whose victims ever took data from its data directory afterwards.
+/// Names a power loss none of whose victims was shown to keep its data in its data directory.
 fn missed_data(trial: &Trial<'_>) -> Option<Coverage> {
     let logs = trial.reader.directory().join("logs");
-    let has_missed = |trace: &CrashTrace| {
-        logs.join(format!("{}.{MISSED_DATA_EXTENSION}", trace.node))
-            .exists()
+    let read_reason = |trace: &CrashTrace| {
+        std::fs::read_to_string(logs.join(format!("{}.{MISSED_DATA_EXTENSION}", trace.node))).ok()
     };
-    let fault = trial.faults.iter().rfind(|fault| {
-        let traces = &fault.aftermath.traces;
-        !traces.is_empty() && traces.iter().all(has_missed)
+    let (fault, reason) = trial.faults.iter().rev().find_map(|fault| {
+        let mut reasons: Vec<String> = fault
+            .aftermath
+            .traces
+            .iter()
+            .map(read_reason)
+            .collect::<Option<_>>()?;
+        Some((fault, reasons.pop()?))
     })?;
+    let advice =
+        "only `{{ folder }}` loses power, so the program has to keep its data there, and not only its log";
     Some(Coverage::required(
         format!(
-            "reads after `{}` of what `{}` had stored in its data directory under load",
+            "signs that `{}` reached the data of `{}`",
             fault.name, fault.target
         ),
         0,
-        "only `{{ folder }}` loses power: make the program keep its data there, and not only its log",
+        if reason.is_empty() {
+            advice.to_owned()
+        } else {
+            format!("{reason}; {advice}")
+        },
     ))
 }
 

@@ -87,7 +87,8 @@ impl Filesystem for Calls {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        reply_with_attributes(reply, self.volume.tree().look_at(number));
+        let attributes = self.volume.tree().inode(number).map(|inode| inode.stat());
+        reply_with_attributes(reply, attributes);
     }
 
     fn setattr(
@@ -301,7 +302,8 @@ impl Filesystem for Calls {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let read = self.volume.tree().read(number, offset, size);
+        let read =
+            (self.volume.tree().inode(number)).and_then(|inode| inode.content.read(offset, size.into()));
         match read {
             Ok(bytes) => reply.data(&bytes),
             Err(error) => reply.error(error.into()),

@@ -83,7 +83,6 @@ pub(crate) fn crash(
     }
 
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    tree.await_recall();
     loss.doubtful_sync = tree.doubtful_sync.take().map(|path| path.display().to_string());
     let names_before = tree.names.clone();
     let (undone_numbers, undone): (Vec<_>, Vec<_>) = tree.names.crash(state, &mut random).into_iter().unzip();

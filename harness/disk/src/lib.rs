@@ -25,7 +25,6 @@ mod names;
 mod outside;
 mod pattern;
 mod ranges;
-mod recall;
 mod redo;
 mod reorder;
 mod scope;

@@ -192,12 +192,6 @@ impl Disk {
         self.volume.tree().sites.table()
     }
 
-    /// Whether the power has failed under load, and the program has read nothing since that it had stored here under load. Its
-    /// data is then elsewhere. Ask at the end of the trial, because a program may read its data only on demand.
-    pub fn has_missed_data(&self) -> bool {
-        self.volume.tree().has_missed_data()
-    }
-
     /// Whether the trigger has struck.
     pub fn is_struck(&self) -> bool {
         self.volume.strike_state().struck.is_some()

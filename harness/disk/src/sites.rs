@@ -91,7 +91,6 @@ pub(crate) struct Sites {
     pub(crate) moment: Option<Moment>,
     /// A call has failed since the program started. What it does now would not recur without that error.
     pub(crate) has_failed: bool,
-    pub(crate) has_load_begun: bool,
     /// When the load began, until the first restart.
     load_start: Option<Instant>,
     table: BTreeMap<Site, SiteStats>,
@@ -107,13 +106,7 @@ impl Sites {
         if moment == Some(Moment::Recovery) {
             self.has_failed = false;
         }
-        self.has_load_begun |= moment == Some(Moment::Load);
         self.moment = moment;
-    }
-
-    /// Whether the load may be what makes the program write. While it restarts, it writes such things as its process id.
-    pub(crate) fn is_under_load(&self) -> bool {
-        self.has_load_begun && self.moment != Some(Moment::Recovery)
     }
 
     /// Counts a call at its site. The last three arguments update the [`SiteStats`] fields of the same names.

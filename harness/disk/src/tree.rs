@@ -22,7 +22,6 @@ use crate::content::Content;
 use crate::interference::Interference;
 use crate::journal::{Change, Journal};
 use crate::names::{Entry, Names, Operation};
-use crate::recall::Recall;
 use crate::scope::{Announced, Scope};
 use crate::sites::Sites;
 use crate::sync_errors::SyncErrors;
@@ -78,7 +77,6 @@ pub(crate) struct Inode {
     /// The byte ranges to which its next syncs are limited.
     pub(crate) announced_syncs: Announced,
     pub(crate) unsynced: Unsynced,
-    recall: Recall,
     /// How many pending directory operations refer to it. Undoing one may give it a name again.
     pending_operations: u64,
     /// The kernel's reference count. An unlinked file lives until it drops to zero.
@@ -123,9 +121,6 @@ pub(crate) struct Tree {
     /// a part.
     pub(crate) doubtful_sync: Option<PathBuf>,
     pub(crate) interference: Option<Interference>,
-    has_lost_power_under_load: bool,
-    /// Whether the program has read, after such a power loss, a file that it had written under load before it.
-    has_recalled_content: bool,
 }
 
 impl Tree {
@@ -144,8 +139,6 @@ impl Tree {
             sees_msync: false,
             doubtful_sync: None,
             interference: None,
-            has_lost_power_under_load: false,
-            has_recalled_content: false,
         };
         tree.new_inode(FileType::Directory, mode, owner).attributes.nlink = 1;
         tree
@@ -161,37 +154,6 @@ impl Tree {
 
     pub(crate) fn inode(&mut self, number: INodeNo) -> io::Result<&mut Inode> {
         Ok(self.inodes.get_mut(&number.0).ok_or(Errno::NOENT)?)
-    }
-
-    /// The attributes of an inode, for the program.
-    pub(crate) fn look_at(&mut self, number: INodeNo) -> io::Result<FileAttr> {
-        let inode = self.inode(number)?;
-        // A directory is passed on the way to any of its files.
-        if inode.entries.is_empty() {
-            inode.recall.note_look();
-        }
-        Ok(inode.stat())
-    }
-
-    /// Bytes of a file, for the program.
-    pub(crate) fn read(&mut self, number: INodeNo, offset: u64, size: u32) -> io::Result<Vec<u8>> {
-        self.has_recalled_content |= self.inode(number)?.recall.has_met_power_loss();
-        self.inode(number)?.content.read(offset, size.into())
-    }
-
-    /// Notes a power loss, after which the program has to read its data again.
-    pub(crate) fn await_recall(&mut self) {
-        self.has_lost_power_under_load |= self.sites.has_load_begun;
-        for inode in self.inodes.values_mut() {
-            inode.recall.note_power_loss();
-        }
-    }
-
-    /// See [`crate::Disk::has_missed_data`].
-    pub(crate) fn has_missed_data(&self) -> bool {
-        self.has_lost_power_under_load
-            && !self.has_recalled_content
-            && self.inodes.values().all(|inode| inode.recall != Recall::LookedAt)
     }
 
     /// A new inode, without a name yet.
@@ -228,11 +190,6 @@ impl Tree {
             datasync_transaction: None,
             announced_syncs: Announced::default(),
             unsynced: Unsynced::default(),
-            recall: if self.sites.is_under_load() {
-                Recall::Created
-            } else {
-                Recall::Untouched
-            },
             pending_operations: 0,
         })
     }
@@ -244,8 +201,9 @@ impl Tree {
     /// Looks up a name for the kernel, and increments the inode's reference count.
     pub(crate) fn look_up(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let number = self.find(parent, name)?;
-        self.inode(number)?.lookups += 1;
-        self.look_at(number)
+        let inode = self.inode(number)?;
+        inode.lookups += 1;
+        Ok(inode.stat())
     }
 
     /// Subtracts `lookups` from the kernel's reference count, and frees the inode if nothing refers to it any more.
@@ -461,12 +419,10 @@ impl Tree {
     /// Changes a file. Unless `may_survive`, no power loss keeps the change.
     pub(crate) fn change(&mut self, number: INodeNo, change: Change, may_survive: bool) -> io::Result<()> {
         let (latest_operation, running_transaction) = (self.names.latest_operation, self.names.transaction);
-        let is_under_load = self.sites.is_under_load();
         let inode = self.inode(number)?;
         let old_length = inode.content.length();
         change.apply(&mut inode.content)?;
         inode.touch();
-        inode.recall.note_change(is_under_load);
 
         let is_resized = inode.content.length() != old_length;
         if is_resized {

@@ -359,7 +359,7 @@ impl Volume {
             let inode = tree.inode(directory)?;
             let dots = [(".".into(), directory), ("..".into(), inode.parent)];
             let names = dots.into_iter().chain(inode.entries.clone());
-            let rows = names.map(|(name, number)| Ok((name, number, tree.look_at(number)?.kind)));
+            let rows = names.map(|(name, number)| Ok((name, number, tree.inode(number)?.attributes.kind)));
             let rows = rows.collect::<io::Result<_>>()?;
             self.listings().insert(handle.0, Arc::new(rows));
         }

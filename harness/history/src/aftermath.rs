@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// The file among a trial's logs that says how Tally's disk or network interfered with a program, if it did. It holds a `Doubt`.
 pub const INTERFERENCE: &str = "interference.json";
-/// `NODE.EXTENSION` exists among a trial's logs if that node read none of its data from its disk after losing power.
+/// `NODE.EXTENSION` exists among a trial's logs if nothing shows that this node kept its data in the folder that lost
+/// power. It says why, except in older trials.
 pub const MISSED_DATA_EXTENSION: &str = "missed-data";
 
 /// The details of a fault that are known once it is over.

@@ -27,6 +27,7 @@ mod protocol;
 mod read_back;
 mod recent;
 mod recorder;
+mod remains;
 mod requests;
 mod routing;
 mod rows;

@@ -28,6 +28,7 @@ use crate::outcome::Completed;
 use crate::overtime::Unused;
 use crate::read_back::{Network, Reader};
 use crate::recorder::Recorder;
+use crate::remains;
 use crate::requests::BoundScenario;
 use crate::scenario::untimed;
 use crate::sender::Sender;
@@ -489,10 +490,20 @@ impl Load for ServiceLoad<'_> {
             });
         }
 
-        // The teardown runs here, once, even if the read-back has failed.
+        read.and_then(|()| self.client.check_driver())
+    }
+
+    fn leave_data(&self) -> Result<bool, TrialError> {
+        self.with_reader(&[], self.trial, |reader| remains::leave(&self.models, &reader))
+    }
+
+    fn finds_data(&self) -> Result<bool, TrialError> {
+        self.with_reader(&[], self.trial, |reader| remains::find(&self.models, &reader))
+    }
+
+    fn tear_down(&self) {
         self.teardown_failures
             .get_or_init(|| untimed::tear_down(&self.client.loads));
-        read.and_then(|()| self.client.check_driver())
     }
 
     fn is_client_stuck(&self) -> bool {

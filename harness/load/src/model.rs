@@ -60,6 +60,8 @@ struct State {
     /// One more than the highest request number so far.
     next_number: u32,
     was_last_unanswered: bool,
+    /// For a queue: the first enqueue that succeeded.
+    first_enqueue: Option<Call>,
 }
 
 /// A request that has ended.
@@ -168,6 +170,7 @@ impl<'a> ModelLoad<'a> {
                     now: 0,
                     next_number: 0,
                     was_last_unanswered: false,
+                    first_enqueue: None,
                 }),
             });
         }
@@ -301,6 +304,9 @@ impl<'a> ModelLoad<'a> {
         let mut state = self.state();
         state.next_number = state.next_number.max(n + 1);
         state.was_last_unanswered = ended.reply.is_none();
+        if state.first_enqueue.is_none() && call.function.name == "enqueue" && ended.reply.is_some() {
+            state.first_enqueue = Some(call.clone());
+        }
         drop(state);
         self.with_generator(client, now, |generator, at| {
             let (next, pause) = generator.observe(at, call, ended)?;

@@ -190,6 +190,28 @@ impl Recorder {
         })
     }
 
+    /// A recorder for `writer` that has only the newest `count` acknowledged writes of each load.
+    pub(crate) fn sample(&self, writer: SharedWriter, count: usize) -> Self {
+        let mut counts = BTreeMap::<u16, usize>::new();
+        let mut newest = Vec::new();
+        for index in (0..self.acked_count()).rev() {
+            let (write, captured) = self.acked(index);
+            let taken = counts.entry(write.position.load).or_default();
+            *taken += 1;
+            if *taken <= count {
+                newest.push((write, captured));
+            }
+        }
+        let sample = Self::new(writer);
+        sample.with_table(|table| {
+            for (write, captured) in newest.into_iter().rev() {
+                let captured_handle = table.captured.push_bytes(captured.as_bytes());
+                table.writes.push(write.encode(captured_handle));
+            }
+        });
+        sample
+    }
+
     /// The requests of `load` with an unknown outcome.
     pub(crate) fn interrupted(&self, load: u16) -> Vec<RequestPosition> {
         self.with_table(|table| table.interrupted.get(&load).cloned().unwrap_or_default())

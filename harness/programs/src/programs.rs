@@ -477,6 +477,21 @@ impl Programs {
         if left.is_empty() { Ok(()) } else { Err(Left(left)) }
     }
 
+    /// Ends the instances with these indices for good, together, and waits until they are gone and their disks unmounted.
+    /// [`stop`](Self::stop) must follow.
+    pub fn end(&self, indices: &[usize]) {
+        self.shared.is_ending.store(true, Ordering::Release);
+        for index in indices {
+            drop(self.instances[*index].input().take());
+        }
+        for index in indices {
+            // A supervisor limits the time that its program takes.
+            (self.shared).wait(*index, Duration::MAX, |view| {
+                view.is_supervisor_gone.then_some(())
+            });
+        }
+    }
+
     /// Ends the instances from the index `first` on, together, and waits until they are gone. [`stop`](Self::stop) must follow.
     pub fn stop_from(&mut self, first: usize) {
         self.shared.is_ending.store(true, Ordering::Release);
@@ -589,6 +604,7 @@ fn receive_events(mut child: Child, program: &Program, index: usize, shared: &Ar
             let text = ended.map_or_else(|error| error.to_string(), |status| status.to_string());
             shared.views()[index].on_supervisor_lost(&text);
         }
+        shared.views()[index].is_supervisor_gone = true;
         shared.changed.notify_all();
     })
 }

@@ -218,7 +218,15 @@ impl Running<'_> {
             let Recovery { stayed_down, starved } = self.check_recovery(&faults);
             let read_back = self.load.read_back(&faults);
             drop(end_sampling);
-            let memory = join(sampling, "the sampling thread")?;
+            let memory = join(sampling, "the sampling thread");
+            let read_back = read_back.and_then(|()| {
+                if stayed_down.is_some() || starved.is_some() {
+                    return Ok(());
+                }
+                self.deployment.locate_data(&faults, self.load)
+            });
+            self.load.tear_down();
+            let memory = memory?;
 
             self.ensure_target_is_tracked()?;
             self.deployment.check_path()?;

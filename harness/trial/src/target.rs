@@ -94,6 +94,15 @@ pub trait Deployment: Sync {
         None
     }
 
+    /// Called after the read-back. If a power loss has hit a folder, tests whether the data of `load` was in it, and
+    /// records if not.
+    ///
+    /// # Errors
+    /// If requests cannot be sent at all, or the result cannot be recorded.
+    fn locate_data(&self, _faults: &[FaultRecord], _load: &dyn Load) -> Result<(), TrialError> {
+        Ok(())
+    }
+
     /// Why its addresses may now lead elsewhere or nowhere, if so. That ends the trial without a verdict. Does not block.
     fn lost(&self) -> Option<String> {
         None
@@ -207,6 +216,19 @@ pub trait Load: Sync {
     fn read_back(&self, _faults: &[FaultRecord]) -> Result<(), TrialError> {
         Ok(())
     }
+
+    /// Makes sure that the service has something which [`finds_data`](Self::finds_data) can look for. False if it cannot.
+    fn leave_data(&self) -> Result<bool, TrialError> {
+        Ok(false)
+    }
+
+    /// Whether the service still has what was written. These reads are not recorded.
+    fn finds_data(&self) -> Result<bool, TrialError> {
+        Ok(false)
+    }
+
+    /// Sends the requests that clean up after the load. Called once, even if the read-back has failed.
+    fn tear_down(&self) {}
 
     /// Whether the client, not the service, had stopped working by the end.
     fn is_client_stuck(&self) -> bool {

@@ -64,6 +64,29 @@ pub(crate) fn read_final_state(
     Ok(records)
 }
 
+impl ModelLoad<'_> {
+    /// Whether the model has state that [`Self::shows_data`] can look for. The final reads have emptied a queue, so it
+    /// gets an element again.
+    pub(crate) fn leave_data(&self, reader: &Reader<'_>) -> Result<bool, TrialError> {
+        let enqueue = self.state().first_enqueue.clone();
+        send(self, enqueue.as_slice(), reader.transport, None, reader.cx)?;
+        Ok(!self.state().generator.final_reads().is_empty())
+    }
+
+    /// Reads each key once, and returns whether any has something that was written. None if no read worked.
+    pub(crate) fn shows_data(&self, reader: &Reader<'_>) -> Result<Option<bool>, TrialError> {
+        let reads = self.state().generator.final_reads();
+        let attempts = send(self, &reads, reader.transport, None, reader.cx)?;
+        // A service may report an absent key as 0.
+        let has_data = |reply: Reply| {
+            reply.reads.iter().flatten().any(|value| *value != 0)
+                || reply.amounts.iter().any(|amount| *amount != 0)
+        };
+        let replies = attempts.into_iter().filter_map(|(_, attempt)| attempt.reply);
+        Ok(replies.map(has_data).max())
+    }
+}
+
 /// For a model without state to read: if its load ended in an outage, this probes the service until it responds.
 /// The records are no part of the model's history.
 fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<RequestRecord>, TrialError> {

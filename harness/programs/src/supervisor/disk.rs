@@ -12,8 +12,6 @@ use std::time::{Duration, Instant};
 
 use tally_core::Moment;
 use tally_disk::{Disk, DiskFault, Interference, Power};
-use tally_history::MISSED_DATA_EXTENSION;
-use tally_secrets::gate::{self, Content};
 use tally_supervisor::child::report;
 use tokio::sync::Notify;
 
@@ -81,14 +79,10 @@ impl ProgramDisk {
     }
 
     /// Leaves the files of the disk in the data directory, and writes its sites (the calls at which a fault could
-    /// strike) beside the `log`, and whether its power losses missed the program's data.
+    /// strike) beside the `log`.
     pub(super) fn unmount(self, log: &Path) -> std::io::Result<()> {
         let Some(disk) = self.disk else { return Ok(()) };
-        let mut written = crate::sites::write(log, &disk.sites());
-        if disk.has_missed_data() {
-            let marker = log.with_extension(MISSED_DATA_EXTENSION);
-            written = gate::write_file(&marker, Content::Text, Vec::new()).and(written);
-        }
+        let written = crate::sites::write(log, &disk.sites());
         disk.unmount().and(written)
     }
 

@@ -3,11 +3,12 @@
 //! A program runs as one or more nodes, each a process on this host. `init` commands run before a node starts, and
 //! `setup` once the program's nodes are up. A role, such as leader, is found by probing the nodes.
 
+mod empty_folders;
 mod node;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, error_with_log, in_parallel};
@@ -18,6 +19,7 @@ use tally_trial::{Trial, TrialError};
 
 use crate::routes::ProxiedRoutes;
 
+use empty_folders::EmptyFolders;
 use node::Processes;
 pub(crate) use node::{Node, run};
 
@@ -25,7 +27,9 @@ pub(crate) use node::{Node, run};
 #[derive(Debug)]
 pub(crate) struct Cluster {
     /// Records role changes from the start of the load until it is dropped.
-    observer: OnceLock<Observer>,
+    observer: Mutex<Option<Observer>>,
+    /// Declared before `programs`, so that what it has started ends first.
+    empty_folders: EmptyFolders,
     /// In the order of `nodes`.
     pub(crate) programs: Programs,
     pub(crate) roles: Arc<Roles>,
@@ -67,7 +71,8 @@ impl Cluster {
         };
         let roles = Roles::new(members, Arc::new(processes), Arc::clone(&client.nodes));
         Ok(Self {
-            observer: OnceLock::new(),
+            observer: Mutex::default(),
+            empty_folders: EmptyFolders::new(data, faults),
             programs,
             roles: Arc::new(roles),
             nodes,
@@ -84,9 +89,11 @@ impl Cluster {
 
         // A stage is the nodes that start together. It ends with a program that the later ones have to wait for.
         for stage in nodes.chunk_by(|node, next| !node.spec.is_awaited || same_program(node, next)) {
-            in_parallel(stage, |node| prepare(node, client))
-                .into_iter()
-                .collect::<Result<(), _>>()?;
+            in_parallel(stage, |node| {
+                prepare(node, client).and_then(|()| self.save_initial_folder(node))
+            })
+            .into_iter()
+            .collect::<Result<(), _>>()?;
             let programs: Vec<_> = stage.iter().map(|node| node.program.clone()).collect();
             self.programs
                 .add(&programs, &client.logs)
@@ -245,14 +252,15 @@ impl Cluster {
     /// Records the roles from now on.
     pub(crate) fn observe(&self, trial: &Trial<'_>) -> Result<(), TrialError> {
         let writer = trial.writer()?.clone();
-        self.observer
-            .get_or_init(|| self.roles.observe(writer, trial.start().instant));
+        let observer = self.roles.observe(writer, trial.start().instant);
+        *self.observer.lock().unwrap_or_else(PoisonError::into_inner) = Some(observer);
         Ok(())
     }
 
     /// Stops the programs in reverse order, because one may need an earlier one to shut down. The nodes of a program stop together.
     pub(crate) fn stop(mut self) -> Result<(), String> {
         drop(self.observer);
+        let removed = self.empty_folders.remove();
         let begun = Instant::now();
         let mut first_stopped = self.nodes.len();
         for program in self.nodes.chunk_by(same_program).rev() {
@@ -263,7 +271,10 @@ impl Cluster {
                 self.programs.stop_from(first_stopped);
             }
         }
-        self.programs.stop().map_err(|error| error.to_string())
+        self.programs
+            .stop()
+            .map_err(|error| error.to_string())
+            .and(removed)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tally_config::Service;
 use tally_core::{Capabilities, Context as _, FaultSpec};
@@ -64,6 +65,7 @@ impl ProgramsTarget<'_> {
             host_ports,
             start_failure: None,
             drops_before_load: 0,
+            has_stopped_victims: AtomicBool::new(false),
             service: local,
             _data_access: access,
         }))
@@ -81,6 +83,8 @@ struct RunningPrograms<'a> {
     start_failure: Option<String>,
     /// Packets that the switch dropped before the load began. They affect no timing.
     drops_before_load: u64,
+    /// Whether programs were stopped to locate their data, when none had crashed. Others may have exited over that.
+    has_stopped_victims: AtomicBool,
     /// Keeps the data directory accessible to the programs until this is dropped.
     _data_access: GuardedAccess,
 }
@@ -203,7 +207,25 @@ impl Deployment for RunningPrograms<'_> {
         self.service.check_recovery(faults, timeout, wait)
     }
 
+    fn locate_data(&self, faults: &[FaultRecord], load: &dyn Load) -> Result<(), TrialError> {
+        let LocalService { client, routes, .. } = &self.service;
+        let victims = self.cluster.power_loss_victims(faults);
+        // A trial that cannot pass needs no control.
+        if victims.is_empty()
+            || client.trial.is_cancelled()
+            || !self.crashes(faults).is_empty()
+            || !load.leave_data()?
+        {
+            return Ok(());
+        }
+        self.has_stopped_victims.store(true, Ordering::Relaxed);
+        self.cluster.locate_data(&victims, load, client, routes)
+    }
+
     fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
+        if self.has_stopped_victims.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
         let crashes = self.cluster.programs.crashed().into_iter().map(|crash| {
             let is_cause = |fault: &&FaultRecord| {
                 let is_victim = fault.targets().any(|victim| victim == crash.program);

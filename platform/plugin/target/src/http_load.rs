@@ -246,6 +246,10 @@ impl Load for HttpLoad<'_> {
         self.requests.read_back(faults)
     }
 
+    fn tear_down(&self) {
+        self.requests.tear_down();
+    }
+
     fn warnings(&self) -> Vec<(String, String)> {
         let failure = self.first_failure.get().map(|failure| {
             let remedy = "the log is from Tally's own run of the function on that request";
