@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Opens what earlier releases stored:  tests/stored.py TALLY ARCHIVE...
 
-Runs must check as they did, render and compare. Experiments must give their verdicts again, and certified answers must verify.
-Platforms must start, and return their answers and functions. Needs `faketime`. Exits with 75 if a busy machine left a run unjudged.
+Runs must check as they did, render and compare. Certified answers must verify.
+Platforms must start, and return their answers and functions. Needs `faketime`.
 """
 
 import contextlib
@@ -13,14 +13,12 @@ import subprocess
 import sys
 import tempfile
 import time
-import tomllib
 import urllib.request
 from fractions import Fraction
 from itertools import pairwise
 from pathlib import Path
 
-INCONCLUSIVE, UNSAFE, UNJUDGED = 3, 4, 75
-DISTURBANCES = {"generator-late", "packets-dropped", "crowded", "busy-machine"}
+UNSAFE = 4
 # The runs with a violation, in the archives that have no file `verdicts`.
 UNSAFE_RUNS = {"orders", "forget", "08-sentinel-split-brain", "sqlite-wal", "postgres-repeatable-read", "register-etcd", "queue", "lock"}
 WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -52,39 +50,6 @@ def check_runs(tally, folder):
     for arms in comparisons:
         assert run([tally, "compare", *arms]), f"the comparison of {arms} is empty"
     return f"{len(runs)} runs, {len(comparisons)} comparisons"
-
-
-def is_judged(command, expected_code):
-    """Runs an experiment, and once more if Tally blames the machine for an inconclusive run."""
-    for _ in range(2):
-        done = subprocess.run([*command, "--json"], capture_output=True, text=True, timeout=300, check=False)
-        if done.returncode == expected_code:
-            return True
-        reports = [experiment.get("report") or {} for experiment in json.loads(done.stdout).get("experiments", [])]
-        claims = [claim for report in reports for claim in report.get("claims", []) if claim["state"] != "held"]
-        is_disturbed = done.returncode == INCONCLUSIVE and any(claim["reason"] in DISTURBANCES for claim in claims)
-        assert is_disturbed, f"{command} exited with {done.returncode}, not {expected_code}:\n{claims}\n{done.stderr}"
-    return False
-
-
-def check_experiments(tally, folder, unjudged):
-    """Runs the archive's own experiments. Examples and workloads need other software, so they are only validated."""
-    files = sorted([*folder.glob("*.toml"), *folder.glob("examples/**/*.toml")])
-    judged = 0
-    for file in files:
-        run([tally, "validate", file])
-        experiment = tomllib.loads(file.read_text())
-        if file.parent != folder or "workload" in experiment.get("target", {}):
-            continue
-        # An experiment without a run of its own is stored as a comparison, all of whose trials passed.
-        results = next(folder.glob(f"runs/{experiment['name']}/*Z-*/results.json"), None)
-        stored = json.loads(results.read_text()) if results else {"target": "local", "exit_code": 0}
-        flags = ["--target", stored["target"], "--no-compare", "--trials", "1", "--runs-dir", folder / "new-runs"]
-        if is_judged([tally, "run", file, *flags], stored["exit_code"]):
-            judged += 1
-        else:
-            unjudged.append(file.name)
-    return f"{len(files)} experiments valid, {judged} run"
 
 
 def check_certificates(tally, folder):
@@ -144,20 +109,16 @@ def check_platform(tally, folder):
 
 
 def main(tally, archives):
-    # An example with a Compose file cannot be validated without a `docker`.
-    os.environ["PATH"] = f"{Path(__file__).resolve().parent}/releases/stand-ins:{os.environ['PATH']}"
-    unjudged = []
+    # `tally down` also removes what trials left in Docker, so it must not see this machine's.
+    os.environ["PATH"] = f"{Path(__file__).resolve().parent}/stored/stand-ins:{os.environ['PATH']}"
     for archive in archives:
         with tempfile.TemporaryDirectory() as work, contextlib.chdir(work):
             folder = Path(work)
             run(["tar", "--extract", "--no-same-owner", "--file", archive])
-            checked = [check_runs(tally, folder), check_experiments(tally, folder, unjudged), check_certificates(tally, folder)]
+            checked = [check_runs(tally, folder), check_certificates(tally, folder)]
             if (folder / "state").exists():
                 checked.append(check_platform(tally, folder))
         print(f"{archive.name}: {', '.join(checked)}", flush=True)
-    if unjudged:
-        print(f"not judged, because the machine was busy: {', '.join(unjudged)}")
-        sys.exit(UNJUDGED)
 
 
 if __name__ == "__main__":

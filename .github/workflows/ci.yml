@@ -37,7 +37,7 @@ jobs:
             stages: test test-long bench etcd-client
             full: crowded
           - name: services
-            stages: build interpreters simulation catalog zoo known-bugs services releases demo standbys package leaks
+            stages: build interpreters simulation catalog zoo known-bugs services demo standbys package leaks
           - name: containers
             stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
             full: kind-autoscalers

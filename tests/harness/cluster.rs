@@ -252,8 +252,8 @@ fn programs_that_refer_to_each_other_get_the_same_ports() {
     }
     let _turn = service_turn();
     let program = |name| {
-        let script = "echo {{ port.a }} {{ port.b }} > {{ node }}.ports; exec python3 -m http.server -b {{ host }} {{ port }}";
-        format!("[[program]]\nname = '{name}'\nvars.host = '127.0.0.1'\ncommand = ['sh', '-c', '{script}']\n")
+        let script = "echo {{ port.a }} {{ port.b }} > {{ node }}.ports; exec python3 -m http.server -b 127.0.0.1 {{ port }}";
+        format!("[[program]]\nname = '{name}'\ncommand = ['sh', '-c', '{script}']\n")
     };
     let (sandbox, cut) = (Sandbox::new(), fault("partition", "program = 'a'"));
     sandbox.write(

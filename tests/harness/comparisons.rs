@@ -40,7 +40,7 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
     const MISSING: &str = "version = 1\nname = \"missing\"\ntrials = 6\nphases = { measure = \"1s\" }\n\
         [target]\ncommand = [\"./nothing\", \"{{ port }}\"]\n\
         [[load]]\nname = \"one\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n\
-        [compare.arms]\nold = {}\nnew = { target.patience = \"9s\" }\n";
+        [compare.arms]\nold = {}\nnew = { target.ready_timeout = \"9s\" }\n";
     let sandbox = Sandbox::new();
     let file = sandbox.write("missing.toml", MISSING);
     let done = sandbox.tally(&["run", &file]);
@@ -180,14 +180,14 @@ fn a_comparison_is_reproducible() {
         links.collect::<String>()
     };
     for place in ["again", "and-again"] {
-        sandbox.tally(&["compare", "latest", "--into", place]).expect(0);
+        sandbox.tally(&["compare", "latest", "--out", place]).expect(0);
         assert!(page(&directory) == page(place), "{place}");
     }
     // The same by the names of the runs.
     let run = |arm: usize| format!("{directory}/{}", arms[arm]["trials"][0]["run"].as_str().unwrap());
     let (one, two) = (run(0), run(1));
     let named = sandbox
-        .tally(&["compare", &format!("a={one}"), &two, "--into", "named"])
+        .tally(&["compare", &format!("a={one}"), &two, "--out", "named"])
         .expect(0);
     assert!(
         named.out.contains(" a ") || named.out.contains("a and fixed-1"),
@@ -260,7 +260,7 @@ fn a_comparison_names_the_arm_that_failed() {
     assert_eq!(outcome["held"], false, "{outcome}");
     // Compared elsewhere, the links lead to the same pages.
     sandbox
-        .tally(&["compare", "latest", "--into", "else/where"])
+        .tally(&["compare", "latest", "--out", "else/where"])
         .expect(0);
     let page = page(&sandbox.path("else/where"));
     let way = page

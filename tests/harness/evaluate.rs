@@ -135,7 +135,7 @@ fn an_interrupted_evaluation_resumes() {
     );
     assert_eq!(progress(&sandbox, &rest), (all, all));
 
-    let again = sandbox.tally(&[&rest[..], &["--into", "out"]].concat()).expect(0);
+    let again = sandbox.tally(&[&rest[..], &["--out", "out"]].concat()).expect(0);
     assert!(!again.err.contains(": arm "), "{}", again.err);
     let read = |name: &str| std::fs::read_to_string(sandbox.path(name)).unwrap();
     let markdown = read("out/README.md");
@@ -168,7 +168,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     };
     evaluate("dependent,recovery");
     let result = evaluate("recovery");
-    let recovery = &result["topics"][0]["recovery"];
+    let recovery = &result["topics"][0]["recoveries"][0];
     let medians = |metric: &serde_json::Value| [0, 1].map(|arm| metric["arms"][arm]["median"].as_f64());
     assert_eq!(
         medians(&recovery["pod_seconds"]).map(|cost| (cost.unwrap() / 48.0).round() as u32),

@@ -63,7 +63,7 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
     for (fault, reported) in [
         ("kind = \"command\"\ndo = [\"true\"]", "it has no `proof`"),
         (
-            "kind = \"slow\"\nloss = 0.0001\nway = \"there\"",
+            "kind = \"slow\"\nloss = 0.0001\ndirection = \"upstream\"",
             "nothing on its way was late or lost",
         ),
     ] {

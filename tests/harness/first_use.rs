@@ -238,7 +238,7 @@ fn latest_has_one_meaning() {
     }
     let whole = sandbox.tally(&["check", "latest", "--json"]).expect(0).json();
     assert_eq!(whole["runs"].as_array().map(Vec::len), Some(2), "{whole}");
-    sandbox.tally(&["compare", "latest", "--into", "one"]).expect(0);
+    sandbox.tally(&["compare", "latest", "--out", "one"]).expect(0);
     sandbox.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
     let alone = sandbox.tally(&["compare", "latest"]).expect(2).err;
     assert!(
@@ -260,7 +260,7 @@ fn a_platform_for_an_experiment_fits_it() {
     let sandbox = Sandbox::new();
     let text = SMALL.replace(
         "scaler = \"fixed-1\"",
-        "scaler = \"fixed-2\"\ntask-timeout = \"3s\"",
+        "scaler = \"fixed-2\"\ntask_timeout = \"3s\"",
     );
     let file = sandbox.write("small.toml", &text);
     let up = sandbox.tally(&["up", &file]).expect(0);

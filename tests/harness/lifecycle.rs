@@ -139,15 +139,15 @@ fn a_platform_lives_from_up_to_down() {
         !std::fs::exists(sandbox.path("runs")).unwrap(),
         "what was refused is no run"
     );
+    let stated = sandbox.tally(&["run", &small, "--attach", "--set", "platform.scaler=threshold"]);
+    let reported = stated.expect(2).err;
+    assert!(
+        reported.contains("scaler: kalman runs, the experiment asks for threshold"),
+        "{reported}"
+    );
+    let unstated = sandbox.write("small.toml", &SMALL.replace("scaler = \"fixed-1\"", ""));
     let run = sandbox
-        .tally(&[
-            "run",
-            &small,
-            "--attach",
-            "--set",
-            "platform.scaler=threshold",
-            "--json",
-        ])
+        .tally(&["run", &unstated, "--attach", "--json"])
         .expect_of_run(0);
     let experiment = &run.json()["experiments"][0];
     assert!(
@@ -160,12 +160,7 @@ fn a_platform_lives_from_up_to_down() {
         settings["platform"]["pools"], "shared",
         "it is recorded as it ran"
     );
-    assert_eq!(settings["platform"]["scaler"], "threshold", "as it was stated");
-    let status = sandbox.tally(&["status", "--json"]).expect(0).json();
-    assert_eq!(
-        status["platform"]["config"]["scaler"], "kalman",
-        "only for the run"
-    );
+    assert_eq!(settings["platform"]["scaler"], "kalman");
     assert!(is_left_alone(), "by a run that attaches: {:?}", sandbox.members());
 
     assert!(
@@ -289,7 +284,7 @@ fn a_stored_run_gives_the_same_bytes_again() {
     assert_eq!(outputs[0], outputs[1]);
     let page = sandbox.path("page.html").display().to_string();
     sandbox
-        .tally(&["report", "latest", "--html", &page, "--json"])
+        .tally(&["report", "latest", "--out", &page, "--json"])
         .expect(0)
         .json();
     assert_eq!(std::fs::read(page).unwrap(), made.0);

@@ -111,10 +111,10 @@ fn responses_are_decoded() {
     load(
         &sandbox,
         &url("/long"),
-        &["--check", "body != ''", "--save", &file],
+        &["--check", "body != ''", "--out", &file],
     )
     .expect(0);
-    let longer = "target.max_answer=\"4MiB\"";
+    let longer = "target.max_response=\"4MiB\"";
     sandbox.tally(&["run", &file, "--set", longer]).expect_of_run(0);
 }
 
@@ -149,7 +149,7 @@ fn bad_input_is_reported_with_its_location() {
         assert!(done.err.contains(reported), "{reported}: {}", done.err);
     }
     let file = sandbox.path("queue.toml").display().to_string();
-    load(&sandbox, &user, &["--data", &good, "--save", &file]).expect(0);
+    load(&sandbox, &user, &["--data", &good, "--out", &file]).expect(0);
     let once = "load.load.rows=\"queue\"";
     let done = sandbox.tally(&["run", &file, "--set", once]).expect(2);
     assert!(done.err.contains("2 rows for 20 requests"), "{}", done.err);

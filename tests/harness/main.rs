@@ -78,6 +78,7 @@ mod shop;
 mod signals;
 mod signed_requests;
 mod soak;
+mod stored;
 mod streams;
 mod supervisor;
 mod teardown;

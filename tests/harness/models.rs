@@ -376,8 +376,8 @@ fn each_flag_for_histories_changes_a_verdict() {
         ("append", skew, "--time-limit=0s", [4, 3]),
         ("append", skew, "--memory-limit=1B", [4, 3]),
         ("append", skew, "--fifo", [4, 2]),
-        ("append", skew, "--html=history", [4, 2]),
-        ("append", skew, "--html=page.html", [4, 4]),
+        ("append", skew, "--out=history", [4, 2]),
+        ("append", skew, "--out=page.html", [4, 4]),
     ] {
         sandbox.write("history", &format!("\u{feff}{}", log(operations)));
         sandbox

@@ -34,21 +34,17 @@ fn reports_replace_only_reports() {
     let load = format!("load http://{}/ --for 200ms --junit a.xml", server.address);
     protects(&sandbox, &load, &["a.xml"]);
     protects(&sandbox, "run absent.toml --junit b.xml", &["b.xml"]);
-    protects(&sandbox, "report latest --html a.html", &["a.html"]);
+    protects(&sandbox, "report latest --out a.html", &["a.html"]);
     let compared = ["c/comparison.html", "c/results.json", "c/summary.txt"];
-    protects(&sandbox, "compare --into c", &compared);
+    protects(&sandbox, "compare --out c", &compared);
     sandbox.write("h.edn", "{:process 0, :type :invoke, :f :read, :value nil}\n");
-    protects(
-        &sandbox,
-        "check h.edn --model register --html b.html",
-        &["b.html"],
-    );
+    protects(&sandbox, "check h.edn --model register --out b.html", &["b.html"]);
     protects(&sandbox, "manual man", &["man/tally.1", "man/tally-run.1"]);
 }
 
 #[test]
 fn an_evaluation_replaces_only_an_evaluation() {
-    let command = "evaluate --target sim --only dependent --trials 2 --into .";
+    let command = "evaluate --target sim --only dependent --trials 2 --out .";
     protects(
         &Sandbox::new(),
         command,
@@ -70,7 +66,7 @@ fn a_report_replaces_no_link_and_names_all_that_is_in_its_way() {
     let evaluated = evaluated.expect(2);
     says(&evaluated, "dependent.svg would be overwritten");
     says(&evaluated, "README.md would be overwritten");
-    let compared = sandbox.tally(&["compare", "--into", "."]).expect(2);
+    let compared = sandbox.tally(&["compare", "--out", "."]).expect(2);
     says(&compared, "summary.txt would be overwritten");
     says(&compared, "results.json would be overwritten");
     assert!(links.iter().all(|link| sandbox.path(link).is_symlink()));
@@ -105,13 +101,7 @@ fn the_platform_neither_uses_nor_removes_a_data_folder_of_the_user() {
 #[test]
 fn init_replaces_only_the_experiment_that_is_named() {
     let sandbox = Sandbox::new();
-    let mine = [
-        "ci.sh",
-        "README.md",
-        "sqlite_driver.py",
-        "tally.schema.json",
-        "ci.toml",
-    ];
+    let mine = ["README.md", "sqlite_driver.py", "tally.schema.json", "ci.toml"];
     for file in mine.iter().chain(&["driver.toml"]) {
         sandbox.write(file, MINE);
     }
@@ -130,11 +120,10 @@ fn init_replaces_only_the_experiment_that_is_named() {
     sandbox.tally(&["init", "--deploy", ".", "--force"]).expect(2);
     assert!(mine.into_iter().all(is_mine) && !is_mine("driver.toml"));
 
-    // Its own schema and CI script are in the way of no second experiment.
+    // Its own schema is in the way of no second experiment.
     for template in ["driver", "redis"] {
         let done = sandbox.tally(&["init", "new", "--template", template]);
         let done = done.expect(0);
         says(&done, "wrote new/tally.schema.json");
-        says(&done, "wrote new/ci.sh");
     }
 }

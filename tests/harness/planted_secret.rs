@@ -149,7 +149,7 @@ const COMMANDS: &[(&str, i32)] = &[
     ("check|latest", 4),
     ("report|latest", 0),
     ("report|latest|--format|markdown", 0),
-    ("report|latest|--html|jobs/page.html|--json", 0),
+    ("report|latest|--out|jobs/page.html|--json", 0),
     ("report|latest|--format|junit", 0),
     ("export|latest", 2),
     ("hpa-replay|latest", 2),

@@ -19,7 +19,7 @@ scaler = "kalman"
 policies = ["kalman", "fixed-2", "clairvoyant"]
 min = 1
 max = 6
-start-delay = "500ms"
+start_delay = "500ms"
 work = { kind = "delay", mean = "40ms", dist = "exponential" }
 
 [[load]]
@@ -88,7 +88,7 @@ fn a_comparison_of_policies_is_one_reproducible_page() {
         "--seeds",
         "2",
         "--sweep",
-        "platform.start-delay=100ms,2s",
+        "platform.start_delay=100ms,2s",
         "--json",
     ];
     let document = sandbox.tally(&line).expect(0).json();
@@ -97,8 +97,8 @@ fn a_comparison_of_policies_is_one_reproducible_page() {
     assert_eq!(
         names,
         [
-            "little-step platform.start-delay=100ms",
-            "little-step platform.start-delay=2s"
+            "little-step platform.start_delay=100ms",
+            "little-step platform.start_delay=2s"
         ]
     );
     for case in cases {
@@ -124,7 +124,7 @@ fn a_comparison_of_policies_is_one_reproducible_page() {
         "missed more than the ideal, points",
         "Workers against demand over time",
         "fixed-2",
-        "--sweep platform.start-delay=100ms,2s",
+        "--sweep platform.start_delay=100ms,2s",
     ] {
         assert!(page.contains(part), "{part}");
     }

@@ -19,7 +19,7 @@ phases = { warmup = "0s", measure = "60s", drain = "60s" }
 [platform]
 protocol = "none"
 scaler = "fixed-1"
-task-timeout = "1m"
+task_timeout = "1m"
 work = { kind = "delay", mean = "10s", dist = "fixed" }
 
 [[load]]
@@ -97,7 +97,7 @@ fn the_first_signal_ends_the_run_and_keeps_the_record() {
 #[test]
 fn a_signal_ends_the_wait_for_a_service() {
     const NEVER: &str = "version = 1\nname = \"never\"\nphases = { measure = \"1s\" }\n\
-        [target]\ncommand = [\"sh\", \"-c\", \"echo up; exec sleep 1000\", \"{{ port }}\"]\npatience = \"10m\"\n\
+        [target]\ncommand = [\"sh\", \"-c\", \"echo up; exec sleep 1000\", \"{{ port }}\"]\nready_timeout = \"10m\"\n\
         [[load]]\nname = \"one\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n";
     let sandbox = Sandbox::new();
     let file = sandbox.write("never.toml", NEVER);

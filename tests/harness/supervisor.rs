@@ -61,7 +61,11 @@ fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
         let script = format!(
             "if [ -e {{{{ folder }}}}/wal ]; then echo torn log; {then}; fi; {WRITE}; sync {{{{ folder }}}}/wal/log; {SERVE}"
         );
-        let file = experiment(&sandbox, &script, &format!("patience = \"8s\"\n{}", fault(kind)));
+        let file = experiment(
+            &sandbox,
+            &script,
+            &format!("ready_timeout = \"8s\"\n{}", fault(kind)),
+        );
         let done = sandbox.tally(&["run", &file]).expect(1);
         assert_says(&done, "`service` did not come back after `hit`");
         assert_says(&done, "torn log");
@@ -84,7 +88,7 @@ fn a_program_that_stays_unresponsive_after_a_pause_fails() {
          signal.signal(signal.SIGCONT, lambda *_: time.sleep(1000))\n\
          server.serve_forever()\n",
     );
-    let more = format!("patience = \"8s\"\ntimeout = \"1s\"\n{}", fault("pause"));
+    let more = format!("ready_timeout = \"8s\"\ntimeout = \"1s\"\n{}", fault("pause"));
     let file = experiment(&sandbox, "exec python3 server.py {{ port }}", &more);
     let done = sandbox.tally(&["run", &file]).expect(1);
     assert_says(&done, "did not come back after `hit`");

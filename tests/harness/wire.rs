@@ -135,7 +135,7 @@ fn received(server: &MockServer, send: impl FnOnce()) -> BTreeMap<usize, Meaning
         .collect()
 }
 
-/// One experiment with the requests of all cases, each as `tally load --save` writes it.
+/// One experiment with the requests of all cases, each as `tally load --out` writes it.
 fn saved(sandbox: &Sandbox, origin: &str, cases: &[Vec<String>]) -> String {
     let mut text = format!(
         "version = 1\nname = 'wire'\nphases = {{ measure = '1s' }}\ntarget = {{ url = '{origin}' }}\n\
@@ -146,7 +146,7 @@ fn saved(sandbox: &Sandbox, origin: &str, cases: &[Vec<String>]) -> String {
         let words = words.iter().map(String::as_str);
         sandbox
             .tally(
-                &["load", "--save", &file]
+                &["load", "--out", &file]
                     .into_iter()
                     .chain(words)
                     .collect::<Vec<_>>(),

@@ -266,17 +266,8 @@ fn operators_get_status_and_metrics() {
         );
     }
     let status = gateway.exchange("GET", "/v1/status", "text/plain", "").json();
-    let (pool, parts) = status["layers"].as_array().unwrap().split_first().unwrap();
-    assert!(pool["operation"] == "shared" && parts.len() == 5, "{status}");
-    for (part, name) in parts.iter().zip(["add", "sub", "mul", "div", "call"]) {
-        assert!(
-            part["operation"] == name && part["part_of"] == "shared",
-            "{status}"
-        );
-        assert_eq!(part["ready"], pool["ready"], "{status}");
-        let depth = format!("tally_queue_depth{{queue=\"layer-{name}\",state=\"visible\"}} 0");
-        assert!(metrics.contains(&depth), "{metrics}");
-    }
+    assert_eq!(status["layers"].as_array().unwrap().len(), 1, "{status}");
+    assert_eq!(status["layers"][0]["operation"], "shared", "{status}");
 }
 
 /// If the disk has no space for logs and observations, these are lost, but no answers, also when processes restart.

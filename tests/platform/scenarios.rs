@@ -15,10 +15,10 @@ phases = { warmup = "200ms", measure = "2s", drain = "90s" }
 [platform]
 scaler = "fixed-1"
 # No fault is meant here. On a busy machine RSA outlasts the usual timeouts, and every retry signs again.
-probe-timeout = "10s"
-quorum-timeout = "1m"
-task-timeout = "2m"
-start-timeout = "1m"
+probe_timeout = "10s"
+quorum_timeout = "1m"
+task_timeout = "2m"
+start_timeout = "1m"
 
 [[load]]
 name = "listed"
@@ -58,8 +58,8 @@ phases = { warmup = "200ms", measure = "9s", drain = "90s" }
 protocol = "none"
 max = 3
 work = { kind = "delay", mean = "60ms", dist = "fixed" }
-task-timeout = "60s"
-scale-down-after = "1s"
+task_timeout = "60s"
+scale_down_after = "1s"
 
 [[load]]
 name = "spike"
@@ -87,9 +87,9 @@ phases = { warmup = "200ms", measure = "4s", drain = "90s" }
 protocol = "none"
 scaler = "fixed-1"
 dispatch = "report"
-report-poll = "20ms"
-report-sleep = "1s"
-task-timeout = "2s"
+report_poll = "20ms"
+report_sleep = "1s"
+task_timeout = "2s"
 
 [[load]]
 name = "single"

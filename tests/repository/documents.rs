@@ -146,27 +146,6 @@ fn assert_generated(page: &str, wanted: &str) {
     );
 }
 
-/// The manual lists every alias, except that one row covers all spellings with hyphens.
-#[test]
-fn every_alias_is_listed() {
-    let page = read(spellings::PAGE);
-    let section = page.split("\n## ").find(|section| section.starts_with("Aliases"));
-    let rows = section.unwrap().lines().filter_map(|row| row.rsplit_once(" | "));
-    let listed: Vec<&str> = rows.flat_map(|(_, cell)| cell.split('`')).collect();
-    let mut seen = 0;
-    for name in tally_config::vocabulary(tally_platform_config::format()) {
-        for alias in name.aliases.iter().map(|alias| alias.replace('-', "_")) {
-            seen += 1;
-            assert!(
-                alias == name.name || listed.iter().any(|known| known.replace('-', "_") == alias),
-                "keys/alternatives.md lacks `{alias}`, an alias of `{}`",
-                name.name
-            );
-        }
-    }
-    assert!(seen > 10, "only {seen} aliases were found");
-}
-
 /// Every path and every link on a page exists, and so does the heading that a link names.
 #[test]
 fn what_pages_point_at_exists() {

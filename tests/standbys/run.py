@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Upgrades a platform to three members of etcd, then has each role's standby take over under load:  run.py TALLY [EARLIER]
+"""Upgrades a platform to three members of etcd, then has each role's standby take over under load:  run.py TALLY
 
 Roles, workers, the queue server and etcd are real processes, each on a loopback address of its own; only Kubernetes is imitated.
-EARLIER is the binary that runs before the upgrade. Both need the feature `cluster`. Times are printed, and not judged.
+The binary needs the feature `cluster`. Times are printed, and not judged.
 """
 
 import base64
@@ -210,14 +210,14 @@ def leads_etcd(member):
     return b"\netcd_server_is_leader 1" in call(f"{member.ip}:{ETCD}", "GET", "/metrics")[1]
 
 
-def main(tally, earlier=None):
+def main(tally):
     if not shutil.which("etcd") or subprocess.run(["unshare", "--map-root-user", "--mount", "true"], check=False).returncode:
         print("skipped: needs etcd and user namespaces")
         return
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     work = Path(tempfile.mkdtemp(prefix="tally-standbys-"))
     print(f"logs, kept after a failure: {work}", flush=True)
-    platform = Platform(work, earlier or tally)
+    platform = Platform(work, tally)
     try:
         upgrade(platform, tally)
         standbys_wait_and_relay(platform)
@@ -235,6 +235,6 @@ def main(tally, earlier=None):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) not in (2, 3):
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
-    main(*map(os.path.abspath, sys.argv[1:]))
+    main(os.path.abspath(sys.argv[1]))

@@ -20,7 +20,7 @@ pub(crate) struct Compare {
     #[arg(value_name = "RUN")]
     pub(crate) runs: Vec<String>,
     /// Write page, text and JSON here instead of into a new directory of comparisons.
-    #[arg(long = "out", alias = "into", value_name = "DIR")]
+    #[arg(long = "out", value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
     /// Print the comparison in this format.
     #[arg(long, value_parser = crate::report::formats(|format| format.render_comparison.is_some()))]

@@ -120,7 +120,6 @@ fn glossary_entry(what: &str) -> Option<Meaning> {
         help,
         is_key: false,
         values: &[],
-        aliases: Vec::new(),
     })
 }
 
@@ -136,7 +135,6 @@ fn verdict_meaning(exit: Exit) -> Meaning {
         help: exit.meaning(),
         is_key: false,
         values: &[],
-        aliases: Vec::new(),
     }
 }
 

@@ -110,7 +110,7 @@ impl<'a> ScalableExperiment<'a> {
 
 /// Whether a key of a load says how much is sent, as `rate` and `users` do.
 fn is_amount_key(key: &str) -> bool {
-    amount_keys().any(|known| known == key.replace('-', "_"))
+    amount_keys().any(|known| known == key)
 }
 
 /// Whether the search sets the key at `path` itself. A `--set` of such a key only affects where the search starts.

@@ -61,16 +61,6 @@ const COMPANIONS: [NamedText; 3] = [
     ),
 ];
 
-/// A CI job that runs every experiment of the folder.
-const CI_SCRIPT: &str = "\
-# A job that fails when an experiment does not pass. Exit codes: 1 fail, 3 inconclusive, 4 unsafe (`tally help`).
-set -e
-cd \"$(dirname \"$0\")\"
-tally doctor
-tally validate *.toml
-tally run *.toml
-";
-
 /// The schema beside the experiments.
 const SCHEMA_FILE: &str = "tally.schema.json";
 /// Points editors to the schema; it must be the first line.
@@ -90,7 +80,7 @@ enum Role {
     Requested,
     /// One of the experiments that are written if none is named.
     Default,
-    /// A driver or manifest that the experiment needs, or the CI script.
+    /// A driver or manifest that the experiment needs.
     Companion,
     Schema,
 }
@@ -140,7 +130,6 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
     let schema = tally_config::schema(&tally_runner::registry().format);
     let schema = serde_json::to_string_pretty(&schema).unwrap_or_default();
     add(SCHEMA_FILE, schema + "\n", Role::Schema);
-    add("ci.sh", CI_SCRIPT.to_owned(), Role::Companion);
     write_all(&args.place, &files, args.force, output)
 }
 

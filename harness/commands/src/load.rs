@@ -36,7 +36,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "RATE")]
     pub(crate) max_rate: Option<String>,
     /// Duration of the measured load.
-    #[arg(long = "for", alias = "duration", value_name = "TIME", default_value = "10s")]
+    #[arg(long = "for", value_name = "TIME", default_value = "10s")]
     pub(crate) length: String,
     /// Duration of the warm-up, which is not measured.
     #[arg(long, value_name = "TIME", default_value = "0s")]
@@ -62,7 +62,7 @@ pub(crate) struct Load {
     #[arg(
         short = 'd',
         long = "data-raw",
-        aliases = ["body", "data-binary"],
+        alias = "data-binary",
         value_name = "BODY",
         help_heading = "Request"
     )]
@@ -116,7 +116,7 @@ pub(crate) struct Load {
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
     /// Write the equivalent experiment file instead of running it.
-    #[arg(long = "out", alias = "save", value_name = "FILE")]
+    #[arg(long = "out", value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
     /// Write the verdict as JUnit XML, for CI systems.
     #[arg(long, value_name = "FILE", conflicts_with = "save")]

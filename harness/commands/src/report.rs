@@ -21,7 +21,7 @@ pub(crate) struct Report {
     #[arg(default_value = "latest")]
     pub(crate) runs: Vec<String>,
     /// Write the HTML page here instead of into the run.
-    #[arg(long = "out", alias = "html", value_name = "FILE")]
+    #[arg(long = "out", value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Print the report in this format instead of writing text and page.
     #[arg(long, value_parser = formats(|_| true), conflicts_with = "html")]

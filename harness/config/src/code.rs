@@ -15,7 +15,6 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0206", "A value is not one of the allowed names. The help line shows the closest one, or all of them."),
     ("F0207", "Tally does not have this key or value, although other tools do. The help line says what to use instead."),
     ("F0208", "A fault has no `for`. A fault that Tally undoes needs a duration, so that it ends even if Tally is killed."),
-    ("F0209", "One key is given twice in different spellings: `max_rate` and `max-rate`, or `ready_timeout` and its alias `patience`."),
     ("F0210", "A key has no effect together with the other keys, such as `rate` in a burst. This is an error because the experiment would not do what its author meant."),
     ("F0211", "An override, `--set key=value`, does not match anything. A key is the path in the file; a table of a list is selected by name or index: `load.spike.peak=200/s`."),
     ("F0301", "A name is invalid. Names become file paths, so they have 1 to 40 of the characters A-Z, a-z, 0-9 and `-`. The name of an experiment starts with a letter or digit and cannot be `latest` or `comparisons`."),

@@ -10,7 +10,7 @@ use crate::diagnose::Diagnostics;
 use crate::document::{Entry, Node, Value};
 use crate::gate::parse_gate;
 use crate::keys::{Kind, Table};
-use crate::overrides::{Scope, leaves};
+use crate::overrides::leaves;
 use crate::{choices, keys};
 
 /// What a comparison does with the experiment.
@@ -65,17 +65,11 @@ const SHARED_KEYS: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 const TARGET_KEYS: [&str; 4] = ["manifest", "patch", "command", "url"];
 
 /// Reads the table. `scaler_table` is the table to which an arm's `scaler` belongs.
-pub(crate) fn read(
-    table: &Table<CompareKeys>,
-    scope: &Scope<'_>,
-    scaler_table: &str,
-    diagnostics: &mut Diagnostics,
-) -> Compare {
+pub(crate) fn read(table: &Table<CompareKeys>, scaler_table: &str, diagnostics: &mut Diagnostics) -> Compare {
     let mut arms = Vec::new();
     let mut changes = Vec::new();
     if let Some(Value::Table(tables)) = table.keys.arms.as_ref().map(|node| &node.value) {
         for arm in tables {
-            scope.check_spellings(&arm.node, diagnostics);
             changes.push(arm_overrides(arm, scaler_table, diagnostics));
             arms.push(arm.key.clone());
         }

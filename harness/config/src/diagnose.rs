@@ -32,17 +32,6 @@ impl Diagnostics {
         }
     }
 
-    /// Reports that a table gives one key in two spellings.
-    pub(crate) fn report_duplicate_key(&mut self, place: &Place, first: &str, second: &str) {
-        self.at(
-            place,
-            "F0209",
-            format!("`{first}` and `{second}` are the same key"),
-        )
-        .label("given twice")
-        .help("remove one of them");
-    }
-
     /// Reports that a name is used twice. `what` is the kind of thing it names, such as "check".
     pub(crate) fn report_duplicate_name(&mut self, place: &Place, what: &str, name: &str) {
         self.at(place, "F0302", format!("the name `{name}` is used twice"))

@@ -83,17 +83,11 @@ impl FaultTable<'_> {
         nodes.map(read_node).collect()
     }
 
-    /// Its kind as the file spells it, which may be an alias.
-    fn written_kind(&self) -> &str {
-        let written = self.node("kind").and_then(|node| node.text());
-        written.unwrap_or(self.kind.name)
-    }
-
     /// Reports `key` if the table lacks it.
     pub fn require(&self, key: &str, help: &str, diagnostics: &mut Diagnostics) {
         if !self.has(key) {
             self.report_incomplete(
-                format!("`{key}` is missing for `kind = \"{}\"`", self.written_kind()),
+                format!("`{key}` is missing for `kind = \"{}\"`", self.kind.name),
                 help,
                 diagnostics,
             );
@@ -105,7 +99,7 @@ impl FaultTable<'_> {
         self.invalid(
             "kind",
             "F0701",
-            format!("`{}` needs a service on this machine", self.written_kind()),
+            format!("`{}` needs a service on this machine", self.kind.name),
             diagnostics,
         )
         .label("somebody else runs it")
@@ -114,10 +108,7 @@ impl FaultTable<'_> {
 
     /// Reports each of `keys` that the table has as belonging to other kinds.
     pub fn refuse_for_kind(&self, keys: &[&str], diagnostics: &mut Diagnostics) {
-        let help = format!(
-            "it does not belong to `kind = \"{}\"`: remove it",
-            self.written_kind()
-        );
+        let help = format!("it does not belong to `kind = \"{}\"`: remove it", self.kind.name);
         self.refuse(keys, &help, diagnostics);
     }
 }
@@ -158,14 +149,9 @@ impl FaultEntry {
 /// process builds its format once.
 pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
     let kinds = || families.iter().flat_map(|family| family.kinds);
-    let renamed = kinds().filter(|kind| kind.stored_name != kind.name);
     let choice = Kind::Choice {
         of: kinds()
             .map(|kind| (kind.name, kind.help))
-            .collect::<Vec<_>>()
-            .leak(),
-        aliases: renamed
-            .map(|kind| (kind.stored_name, kind.name))
             .collect::<Vec<_>>()
             .leak(),
         instead: families

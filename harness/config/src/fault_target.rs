@@ -103,7 +103,6 @@ impl FromValue for Pick {
                 "All of a list of programs; with `kill`, `pause` and `slow`, all members of a role.",
             ),
         ],
-        aliases: &[],
         instead: &[
             (
                 "minority-third",

@@ -33,7 +33,7 @@ pub(crate) const RESERVED_NAMES: &[&str] = &["latest", "comparisons"];
 ///     /// A fault that fills memory.
 ///     pub struct Memory in "[[fault]]" {
 ///         /// How much memory the program may use.
-///         limit: u64 = Kind::size(1, 1 << 40), default "64MiB", alias "most";
+///         limit: u64 = Kind::size(1, 1 << 40), default "64MiB";
 ///         /// How long the fault lasts.
 ///         length as "for": Duration = Kind::duration(1, HOUR);
 ///         /// Which program is affected.
@@ -48,7 +48,6 @@ pub(crate) const RESERVED_NAMES: &[&str] = &["latest", "comparisons"];
 ///   is no `=`.
 /// - A key is required unless it has a `default` or is an `Option` or a `Vec`. `required` on one of those reports the missing
 ///   key and still yields the struct, so that the rules about the other keys are checked too.
-/// - `alias` is an older name. The kebab-case spelling of a name is always accepted.
 /// - `@derived` lists fields that are not keys and start with their `Default`. `@instead` has hints for keys that users try.
 #[macro_export]
 macro_rules! keys {
@@ -57,7 +56,7 @@ macro_rules! keys {
         $vis:vis struct $name:ident in $title:literal {$(
             $(#[doc = $help:literal])+ $(#[serde $serde:tt])*
             $field:ident $(as $key:literal)?: $type:ty $(= $kind:expr)?
-            $(, default $default:literal)? $(, alias $alias:literal)? $(, required $($required:lifetime)?)?;
+            $(, default $default:literal)? $(, required $($required:lifetime)?)?;
         )*}
         $(@derived { $($(#[$derived_meta:meta])* $derived:ident: $derived_type:ty;)* })?
         $(@instead { $($($tried:literal)|+ => $hint:expr),* $(,)? })?
@@ -87,7 +86,6 @@ macro_rules! keys {
                     ][0],
                     help: concat!($($help,)+ $(" Default: `", $default, "`.")?).trim_ascii_start(),
                     default: [$(Some(stringify!($default)),)? None][0],
-                    alias: [$(Some($alias),)? None][0],
                 }),*],
                 instead: &[$($($(($tried, $hint)),+),*)?],
             };
@@ -110,14 +108,13 @@ macro_rules! keys {
     )+};
 }
 
-/// Declares an enum whose variants are the values of a key. The doc comments are their help texts, and names after `|` are
-/// aliases: `Upstream = "upstream" | "there",`.
+/// Declares an enum whose variants are the values of a key. The doc comments are their help texts.
 #[macro_export]
 macro_rules! choices {
     ($(
         $(#[$meta:meta])*
         $vis:vis enum $name:ident {
-            $($(#[doc = $help:literal])+ $(#[serde $serde:tt])* $variant:ident = $text:literal $(| $alias:literal)*,)+
+            $($(#[doc = $help:literal])+ $(#[serde $serde:tt])* $variant:ident = $text:literal,)+
         }
         $(@instead { $($tried:literal => $hint:expr),* $(,)? })?
     )+) => {$(
@@ -137,7 +134,6 @@ macro_rules! choices {
         impl $crate::FromValue for $name {
             const KIND: $crate::Kind = $crate::Kind::Choice {
                 of: &[$(($text, concat!($($help),+).trim_ascii_start())),+],
-                aliases: &[$($(($alias, $text),)*)+],
                 instead: &[$($(($tried, $hint)),*)?],
             };
 
@@ -209,28 +205,6 @@ pub struct Key {
     pub help: &'static str,
     /// The default value, as TOML.
     pub default: Option<&'static str>,
-    /// An older name that is still accepted.
-    pub alias: Option<&'static str>,
-}
-
-impl Key {
-    /// Whether `written` is its name or its alias, in snake_case or kebab-case.
-    pub fn is_called(&self, written: &str) -> bool {
-        let matches =
-            |name: &str| name == written || (written.contains('-') && name.replace('_', "-") == written);
-        matches(self.name) || self.alias.is_some_and(matches)
-    }
-
-    /// Every accepted spelling other than its name.
-    pub fn aliases(&self) -> Vec<String> {
-        let names = [self.name].into_iter().chain(self.alias);
-        let mut all: Vec<String> = names
-            .flat_map(|name| [name.to_owned(), name.replace('_', "-")])
-            .collect();
-        all.dedup();
-        // The first spelling is the name itself.
-        all.split_off(1)
-    }
 }
 
 /// A key that may be left out, for tables that are assembled at run time.
@@ -241,7 +215,6 @@ pub const fn optional(name: &'static str, kind: Kind, help: &'static str) -> Key
         required: false,
         help,
         default: None,
-        alias: None,
     }
 }
 
@@ -279,10 +252,9 @@ pub enum Kind {
     Rate,
     /// A string such as `64KiB`; the bounds are in bytes.
     Size { min: u64, max: u64 },
-    /// One of the names in `of`. `aliases` maps older names to them, and `instead` has hints for names that users try.
+    /// One of the names in `of`. `instead` has hints for names that users try.
     Choice {
         of: &'static [Word],
-        aliases: &'static [(&'static str, &'static str)],
         instead: &'static [(&'static str, &'static str)],
     },
     /// One of these integers.
@@ -349,11 +321,7 @@ impl Kind {
 
     /// One of these names.
     pub const fn choice(of: &'static [Word]) -> Self {
-        Self::Choice {
-            of,
-            aliases: &[],
-            instead: &[],
-        }
+        Self::Choice { of, instead: &[] }
     }
 
     /// The names that the value can have.

@@ -5,77 +5,9 @@
 
 use crate::diagnose::{Diagnostics, Place, one_of};
 use crate::document::{Document, Entry, Node, Value, override_value};
-use crate::keys::{Addition, Key, Kind, Section};
 
 /// The limit on the dot-separated segments of a key.
 const MAX_PATH_SEGMENTS: usize = 8;
-
-/// The declared keys of one table along a path. With them, an override of `max-rate` finds the file's `max_rate`. The
-/// list is empty for a table whose keys the user chooses, such as `headers`.
-#[derive(Clone)]
-pub(crate) struct Scope<'a> {
-    keys: Vec<Key>,
-    additions: &'a [Addition],
-}
-
-impl<'a> Scope<'a> {
-    pub(crate) fn new(section: &Section, additions: &'a [Addition]) -> Self {
-        Self {
-            keys: section.all_keys(additions),
-            additions,
-        }
-    }
-
-    fn key(&self, written: &str) -> Option<&Key> {
-        self.keys.iter().find(|key| key.is_called(written))
-    }
-
-    fn is_same_key(&self, one: &str, other: &str) -> bool {
-        one == other || self.key(one).is_some_and(|key| key.is_called(other))
-    }
-
-    /// The scope of the table, or of the tables, under a key.
-    fn below(&self, written: &str) -> Self {
-        let tables = self.key(written).map(|key| key.kind.tables()).unwrap_or_default();
-        let keys = tables.iter().flat_map(|section| section.all_keys(self.additions));
-        Self {
-            keys: keys.collect(),
-            ..*self
-        }
-    }
-
-    /// The top-level keys whose tables hold changes to the rest of the file.
-    pub(crate) fn variants(&self) -> impl Iterator<Item = &'static str> {
-        self.keys
-            .iter()
-            .filter(|key| matches!(key.kind, Kind::Changes))
-            .map(|key| key.name)
-    }
-
-    /// Reports keys that a table of changes gives in two spellings. The TOML parser bounds the recursion at 80 levels.
-    pub(crate) fn check_spellings(&self, changes: &Node, diagnostics: &mut Diagnostics) {
-        let Value::Table(entries) = &changes.value else {
-            return;
-        };
-        for entry in entries {
-            let known = self.key(&entry.key);
-            let first = known.and_then(|key| entries.iter().find(|first| key.is_called(&first.key)));
-            if let Some(first) = first.filter(|first| first.key != entry.key) {
-                diagnostics.report_duplicate_key(&entry.key_place, &first.key, &entry.key);
-            }
-            let below = self.below(&entry.key);
-            match (&entry.node.value, known.map(|key| key.kind)) {
-                // The next part of the path selects a table of the list.
-                (Value::Table(items), Some(Kind::Tables(_))) => {
-                    for item in items {
-                        below.check_spellings(&item.node, diagnostics);
-                    }
-                }
-                _ => below.check_spellings(&entry.node, diagnostics),
-            }
-        }
-    }
-}
 
 fn entry<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
     entries.iter().find(|entry| entry.key == key)
@@ -115,13 +47,7 @@ fn program_command_path(document: &Document, key: &str) -> Option<String> {
 }
 
 /// Sets `key`, or reports why that is impossible. Unknown keys are reported later, by the reader of the table.
-pub(crate) fn apply(
-    document: &mut Document,
-    scope: &Scope<'_>,
-    key: &str,
-    value: &str,
-    diagnostics: &mut Diagnostics,
-) {
+pub(crate) fn apply(document: &mut Document, key: &str, value: &str, diagnostics: &mut Diagnostics) {
     let path = program_command_path(document, key).unwrap_or_else(|| key.to_owned());
     let parts: Vec<&str> = path.split('.').map(str::trim).collect();
     let place = Place {
@@ -135,16 +61,11 @@ pub(crate) fn apply(
         return;
     }
     let node = override_value(key, value);
-    set(&mut document.entries, scope, &parts, node, &place, diagnostics);
+    set(&mut document.entries, &parts, node, &place, diagnostics);
 }
 
 /// Sets every value of `changes`, a table with the structure of the file.
-pub(crate) fn merge(
-    document: &mut Document,
-    scope: &Scope<'_>,
-    changes: &Entry,
-    diagnostics: &mut Diagnostics,
-) {
+pub(crate) fn merge(document: &mut Document, changes: &Entry, diagnostics: &mut Diagnostics) {
     let Value::Table(entries) = &changes.node.value else {
         let message = format!(
             "[{}] is a table, not {}",
@@ -156,11 +77,9 @@ pub(crate) fn merge(
             .help("write each change as it would appear in the file, such as `phases.measure = \"75s\"`");
         return;
     };
-    scope.check_spellings(&changes.node, diagnostics);
     for (path, leaf) in leaves(entries) {
         set(
             &mut document.entries,
-            scope,
             &path,
             leaf.node.clone(),
             &leaf.key_place,
@@ -186,20 +105,11 @@ pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
 }
 
 /// Puts `node` at the path `parts` below `entries`, and creates the tables that are missing on the way.
-fn set(
-    entries: &mut Vec<Entry>,
-    scope: &Scope<'_>,
-    parts: &[&str],
-    node: Node,
-    place: &Place,
-    diagnostics: &mut Diagnostics,
-) {
+fn set(entries: &mut Vec<Entry>, parts: &[&str], node: Node, place: &Place, diagnostics: &mut Diagnostics) {
     let Some((first, rest)) = parts.split_first() else {
         return;
     };
-    let existing = entries
-        .iter()
-        .position(|entry| scope.is_same_key(first, &entry.key));
+    let existing = entries.iter().position(|entry| entry.key == *first);
     let index = existing.unwrap_or(entries.len());
     if existing.is_none() {
         let empty_table = Node {
@@ -219,8 +129,8 @@ fn set(
         return;
     }
     match &mut entry.node.value {
-        Value::Table(inner) => set(inner, &scope.below(first), rest, node, place, diagnostics),
-        Value::Array(items) => set_in_list(items, &scope.below(first), first, rest, node, place, diagnostics),
+        Value::Table(inner) => set(inner, rest, node, place, diagnostics),
+        Value::Array(items) => set_in_list(items, first, rest, node, place, diagnostics),
         value => {
             diagnostics
                 .at(
@@ -236,7 +146,6 @@ fn set(
 /// Like `set`, within the list named `list`. The first of `parts` selects an element by index or by name.
 fn set_in_list(
     items: &mut [Node],
-    scope: &Scope<'_>,
     list: &str,
     parts: &[&str],
     node: Node,
@@ -254,7 +163,7 @@ fn set_in_list(
     let found = index.or_else(|| names.iter().position(|name| name == index_or_name));
 
     match found.map(|index| &mut items[index].value) {
-        Some(Value::Table(inner)) if !rest.is_empty() => set(inner, scope, rest, node, place, diagnostics),
+        Some(Value::Table(inner)) if !rest.is_empty() => set(inner, rest, node, place, diagnostics),
         Some(value) if rest.is_empty() && !matches!(value, Value::Table(_) | Value::Array(_)) => {
             *value = node.value;
         }

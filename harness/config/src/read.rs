@@ -11,7 +11,7 @@ use tally_base::{Diagnostic, Span};
 
 use crate::diagnose::Diagnostics;
 use crate::document::Document;
-use crate::overrides::{self, Scope};
+use crate::overrides;
 use crate::{Experiment, Format};
 
 /// The size limit of an experiment file, in bytes.
@@ -67,10 +67,9 @@ pub fn parse_variant(
 
     let mut diagnostics = Diagnostics::default();
     let mut document = Document::parse(source, &mut diagnostics);
-    let scope = Scope::new(FileKeys::SECTION, &format.additions);
     let apply_overrides = |document: &mut Document, diagnostics: &mut Diagnostics| {
         for (key, value) in overrides {
-            overrides::apply(document, &scope, key, value, diagnostics);
+            overrides::apply(document, key, value, diagnostics);
         }
     };
 
@@ -78,12 +77,16 @@ pub fn parse_variant(
     if diagnostics.count() == 0 {
         overrides::imply_target(&mut document);
         apply_overrides(&mut document, &mut diagnostics);
-        let variant_tables = document
-            .entries
-            .extract_if(.., |entry| scope.variants().any(|name| name == entry.key));
+        // A variant is a top-level table that holds changes to the rest of the file.
+        let keys = FileKeys::SECTION.all_keys(&format.additions);
+        let is_variant = |name: &str| {
+            keys.iter()
+                .any(|key| key.name == name && matches!(key.kind, crate::Kind::Changes))
+        };
+        let variant_tables = document.entries.extract_if(.., |entry| is_variant(&entry.key));
         for changes in variant_tables.collect::<Vec<_>>() {
             let mut changed = document.clone();
-            overrides::merge(&mut changed, &scope, &changes, &mut diagnostics);
+            overrides::merge(&mut changed, &changes, &mut diagnostics);
             // Applied again, so that the overrides take precedence over the variant.
             apply_overrides(&mut changed, &mut diagnostics);
             variants.push((changes.key, changed));

@@ -17,21 +17,10 @@ pub fn schema(format: &Format) -> Value {
 fn schema_of_table(section: &Section, format: &Format) -> Value {
     let mut properties = Map::new();
     let mut required = Vec::new();
-    let mut alias_rules = Vec::new();
     for key in section.all_keys(&format.additions) {
         let mut property = schema_of_kind(&key.kind, format);
-        let aliases = key.aliases();
-        for alias in &aliases {
-            property["description"] = json!(format!("An alias of `{}`.", key.name));
-            properties.insert(alias.clone(), property.clone());
-        }
-        if key.required && aliases.is_empty() {
+        if key.required {
             required.push(key.name);
-        } else if key.required {
-            // The key must be given under exactly one of its names.
-            let names = aliases.iter().map(String::as_str).chain([key.name]);
-            let alternatives: Vec<_> = names.map(|name| json!({ "required": [name] })).collect();
-            alias_rules.push(json!({ "oneOf": alternatives }));
         }
         property["description"] = json!(description(&key, format));
         if let Some(default) = key
@@ -42,11 +31,7 @@ fn schema_of_table(section: &Section, format: &Format) -> Value {
         }
         properties.insert(key.name.to_owned(), property);
     }
-    let mut table = json!({ "type": "object", "additionalProperties": false, "properties": properties, "required": required });
-    if !alias_rules.is_empty() {
-        table["allOf"] = json!(alias_rules);
-    }
-    table
+    json!({ "type": "object", "additionalProperties": false, "properties": properties, "required": required })
 }
 
 /// The text that editors show: the help of the key and of each of its values.
@@ -82,8 +67,8 @@ fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
         Kind::Duration { .. } => string_matching("^([0-9]+(\\.[0-9]+)?(ns|us|ms|s|m|h))+$"),
         Kind::Rate => string_matching("^[0-9]+(\\.[0-9]+)?/(s|m|h)$"),
         Kind::Size { .. } => string_matching("^[0-9]+(\\.[0-9]+)?(B|kB|MB|GB|KiB|MiB|GiB)$"),
-        Kind::Choice { of, aliases, .. } => {
-            json!({ "enum": of.iter().chain(*aliases).map(|(name, _)| name).collect::<Vec<_>>() })
+        Kind::Choice { of, .. } => {
+            json!({ "enum": of.iter().map(|(name, _)| name).collect::<Vec<_>>() })
         }
         Kind::OneOf(numbers) => json!({ "enum": numbers }),
         Kind::Counts => {

@@ -61,9 +61,6 @@ pub const COPIES: &str = "files";
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
-    /// The path of `url` as written, if it names variables. Only readers of `resolved.json` use it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub url_path: Option<String>,
     /// All strings of the file as written, if variables were filled into its URLs. Masking tells from them what came from
     /// the environment.
     #[serde(skip)]
@@ -164,7 +161,7 @@ keys! {
         redirects: u8 = Kind::integer(0, 50), default 0;
         /// How much of a response is kept: headers and body, as sent. A larger HTTP body is counted, but checks cannot read it.
         #[serde(rename = "max_answer", default = "default_max_response")]
-        max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB", alias "max_answer";
+        max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB";
     }
     @derived {
         /// HTTP/2 instead of HTTP/1.1.
@@ -213,7 +210,6 @@ impl Service {
     pub(crate) fn of_plugin(timeout: Duration) -> Self {
         Self {
             url: None,
-            url_path: None,
             written_texts: Vec::new(),
             workload: None,
             managed: None,

@@ -6,7 +6,7 @@ use tally_history::other_names;
 
 use crate::Format;
 use crate::code::CODES;
-use crate::keys::{Kind, Section, Word};
+use crate::keys::{Section, Word};
 use crate::read::FileKeys;
 
 /// What one name means in one place; a name may mean several things.
@@ -24,8 +24,6 @@ pub struct Meaning {
     pub is_key: bool,
     /// The allowed values, for a key that takes one of several names.
     pub values: &'static [Word],
-    /// Other accepted spellings of the name.
-    pub aliases: Vec<String>,
 }
 
 /// The topic headings for the values of keys.
@@ -84,8 +82,7 @@ pub fn vocabulary(format: &Format) -> Vec<Meaning> {
     all
 }
 
-/// What a name means: a value, a key with or without its tables (`url`, `target.url`), a metric, an error code. Aliases
-/// are found too.
+/// What a name means: a value, a key with or without its tables (`url`, `target.url`), a metric, an error code.
 pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     let is_percentile = name
         .strip_prefix('p')
@@ -114,9 +111,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
                 None
             };
             let unqualified_name = table.and_then(|table| name.strip_prefix(table)).unwrap_or(name);
-            let mut spellings = meaning.aliases.iter().map(String::as_str).chain([meaning.name]);
-            spellings.any(|spelling| spelling.eq_ignore_ascii_case(unqualified_name))
-                || numbered.as_deref() == Some(meaning.name)
+            meaning.name.eq_ignore_ascii_case(unqualified_name) || numbered.as_deref() == Some(meaning.name)
         })
         .chain(non_metrics.map(|word| Meaning::of("Not a metric", "", word)))
         .collect()
@@ -131,7 +126,6 @@ impl Meaning {
             help,
             is_key: false,
             values: &[],
-            aliases: Vec::new(),
         }
     }
 
@@ -196,25 +190,15 @@ fn collect_meanings(
             || format!("Values of `{place}`"),
             |(_, topic)| (*topic).to_owned(),
         );
-        let aliases = if let Kind::Choice { aliases, .. } = key.kind {
-            aliases
-        } else {
-            &[]
-        };
-        values.extend(key.kind.words().iter().map(|word| {
-            Meaning {
-                aliases: aliases
-                    .iter()
-                    .filter(|(_, name)| *name == word.0)
-                    .map(|(alias, _)| (*alias).to_owned())
-                    .collect(),
-                ..Meaning::of(&topic, &place, *word)
-            }
-        }));
+        values.extend(
+            key.kind
+                .words()
+                .iter()
+                .map(|word| Meaning::of(&topic, &place, *word)),
+        );
         keys.push(Meaning {
             is_key: true,
             values: key.kind.words(),
-            aliases: key.aliases(),
             ..Meaning::of(
                 &format!("Keys of {}", section.title),
                 &place,

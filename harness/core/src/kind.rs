@@ -17,7 +17,7 @@ use crate::primitive::Primitive;
 pub struct KindInfo {
     /// The value of `kind` in experiment files.
     pub name: &'static str,
-    /// The name that it was first released with. Files may still use it, and the fault log always does.
+    /// Its name in the fault log and in `resolved.json`.
     pub stored_name: &'static str,
     /// The capability that it needs.
     pub needs: Capability,
@@ -28,7 +28,7 @@ pub struct KindInfo {
 }
 
 impl KindInfo {
-    /// A kind that has only ever had one name.
+    /// A kind that is stored under its own name.
     pub const fn new(name: &'static str, needs: Capability, help: &'static str) -> Self {
         Self {
             name,
@@ -47,8 +47,8 @@ impl KindInfo {
         }
     }
 
-    /// Sets the name that it was first released with.
-    pub const fn released_as(self, stored_name: &'static str) -> Self {
+    /// Sets another name for stored files.
+    pub const fn stored_as(self, stored_name: &'static str) -> Self {
         Self { stored_name, ..self }
     }
 }

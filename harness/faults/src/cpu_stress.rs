@@ -18,7 +18,7 @@ const CPU_STRESS: KindInfo = KindInfo::new(
     Capability::Host,
     "A noisy neighbour keeps `cores` CPUs of this host busy, which leaves less CPU time for everything else on it.",
 )
-.released_as("busy");
+.stored_as("busy");
 
 keys! {
     #[derive(Serialize, Deserialize)]

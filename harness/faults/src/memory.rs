@@ -15,7 +15,7 @@ const MEMORY: KindInfo = KindInfo::new(
 keys! {
     struct Keys in "[[fault]]" {
         /// memory: how much all processes of the program may use together: `256MiB`. Shared memory counts in each.
-        limit: Option<u64> = Kind::size(1 << 20, 1 << 40), alias "most";
+        limit: Option<u64> = Kind::size(1 << 20, 1 << 40);
     }
 }
 

@@ -25,7 +25,7 @@ const BLACKHOLE: KindInfo = KindInfo::new(
     Capability::Traffic,
     "Nothing reaches the victim, and no connection breaks. What was sent meanwhile arrives at the end.",
 )
-.released_as("silence");
+.stored_as("silence");
 const PARTITION: KindInfo = KindInfo::new(
     "partition",
     Capability::Partition,
@@ -53,18 +53,14 @@ const HTTP: KindInfo = KindInfo::new(
     "Some of the HTTP requests that other programs send to the victim get an error `status`, a `delay`, or both.",
 );
 
-const DIRECTIONS: Kind = Kind::Choice {
-    of: &[
-        ("both", "Traffic to and from the victim."),
-        ("upstream", "Traffic to the victim: it receives nothing."),
-        (
-            "downstream",
-            "Traffic from the victim: it handles requests, but its responses are affected.",
-        ),
-    ],
-    aliases: &[("there", "upstream"), ("back", "downstream")],
-    instead: &[],
-};
+const DIRECTIONS: Kind = Kind::choice(&[
+    ("both", "Traffic to and from the victim."),
+    ("upstream", "Traffic to the victim: it receives nothing."),
+    (
+        "downstream",
+        "Traffic from the victim: it handles requests, but its responses are affected.",
+    ),
+]);
 
 const TOPOLOGIES: Kind = Kind::choice(&[
     ("isolate", "Those between the victims and everybody else."),
@@ -85,7 +81,7 @@ keys! {
         /// Affects the links between sets of nodes, instead of those of a victim: `[["db-0", "clients"], ["db-1", "db-2"]]`.
         sets: Option<links::Sets>;
         /// slow, blackhole, and partition of a service: which traffic is affected.
-        direction: &'static str = DIRECTIONS, default "both", alias "way";
+        direction: &'static str = DIRECTIONS, default "both";
         /// slow: how much longer a round trip takes. http: how long a request is held.
         delay: Option<Duration> = Kind::duration(1, HOUR);
         /// slow: the largest deviation of a round trip from `delay`, drawn uniformly. On Tally's own platform, each direction draws half of it. Default: none.

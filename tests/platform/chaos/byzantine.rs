@@ -14,7 +14,7 @@ phases = { warmup = "500ms", measure = "5s", drain = "90s" }
 [platform]
 protocol = "pbft"
 scaler = "fixed-1"
-task-timeout = "2s"
+task_timeout = "2s"
 
 [[load]]
 name = "sums"

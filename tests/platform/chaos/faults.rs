@@ -36,7 +36,7 @@ phases = { warmup = "500ms", measure = "7s", drain = "90s" }
 [platform]
 protocol = "pbft"
 scaler = "fixed-1"
-task-timeout = "2s"
+task_timeout = "2s"
 
 [[load]]
 name = "single"

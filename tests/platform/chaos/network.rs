@@ -14,7 +14,7 @@ phases = { warmup = "500ms", measure = "6s", drain = "90s" }
 [platform]
 protocol = "pbft"
 scaler = "fixed-1"
-task-timeout = "2s"
+task_timeout = "2s"
 
 [[load]]
 name = "sums"
@@ -39,7 +39,7 @@ fn network_faults_lose_no_answer() {
     let faults = [
         fault(
             "deaf",
-            "kind = \"silence\"\nway = \"there\"\nrole = \"follower\"\nat = \"500ms\"\nfor = \"500ms\"",
+            "kind = \"blackhole\"\ndirection = \"upstream\"\nrole = \"follower\"\nat = \"500ms\"\nfor = \"500ms\"",
         ),
         fault(
             "cut",

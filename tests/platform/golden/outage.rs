@@ -17,7 +17,7 @@ phases = { warmup = "500ms", measure = "5s", drain = "60s" }
 [platform]
 protocol = "pbft"
 scaler = "fixed-1"
-task-timeout = "1s"
+task_timeout = "1s"
 
 [[load]]
 name = "sums"

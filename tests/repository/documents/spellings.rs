@@ -54,7 +54,7 @@ fn experiments_use_the_documented_spellings() {
 }
 
 #[test]
-fn aliases_of_flags_are_listed_once() {
+fn flags_of_other_tools_are_listed_once() {
     let (cli, pages, aliases) = (tally::command_line(), pages(), read(PAGE));
     for command in cli.get_subcommands().filter(|command| !command.is_hide_set()) {
         for alias in command

@@ -50,7 +50,7 @@ pub(crate) struct HistoryFlags {
     #[arg(long)]
     failed_cas_is_mismatch: bool,
     /// Also write a page with a picture of each violation.
-    #[arg(long = "out", alias = "html", value_name = "FILE.html", requires = "model", value_parser = html_path)]
+    #[arg(long = "out", value_name = "FILE.html", requires = "model", value_parser = html_path)]
     html: Option<PathBuf>,
 }
 

@@ -11,8 +11,8 @@ use crate::scheme::{Environment, Scheme};
 /// The most keys that the help for an unknown one lists.
 const MAX_KEYS_IN_HELP: usize = 8;
 
-/// A table of the file, with the declarations of its keys. Keys are looked up by their documented names, however the file
-/// spells them. Reading an invalid value reports it and returns `None`, so that the caller can go on.
+/// A table of the file, with the declarations of its keys. Reading an invalid value reports it and returns `None`,
+/// so that the caller can go on.
 #[derive(Clone, Debug)]
 pub struct Reader {
     title: &'static str,
@@ -56,7 +56,7 @@ impl<T> Deref for Table<T> {
 pub struct Field<'a> {
     /// The table that contains it.
     pub parent: &'a Reader,
-    /// The key, as the file spells it.
+    /// The key.
     pub name: &'a str,
     /// The declared type and range.
     pub kind: Kind,
@@ -127,7 +127,7 @@ impl Field<'_> {
 }
 
 impl Reader {
-    /// Opens a table, and reports its unknown, repeated and missing keys.
+    /// Opens a table, and reports its unknown and missing keys.
     pub(crate) fn new(
         section: &Section,
         entries: &[Entry],
@@ -149,11 +149,6 @@ impl Reader {
         for entry in entries {
             if reader.key(&entry.key).is_none() {
                 reader.report_unknown(entry, section, diagnostics);
-            } else if let Some(first) = reader.entry(&entry.key)
-                && first.key != entry.key
-            {
-                // The key is given in two spellings, such as `max_rate` and `max-rate`.
-                diagnostics.report_duplicate_key(&entry.key_place, &first.key, &entry.key);
             }
         }
         for key in reader.missing_keys() {
@@ -189,16 +184,9 @@ impl Reader {
         }
         let names = || self.keys.iter().map(|key| key.name);
         let written = key.replace('-', "_");
-        let by_alias = || {
-            let alias = did_you_mean(&written, self.keys.iter().filter_map(|key| key.alias))?;
-            Some(self.key(alias)?.name)
-        };
         // A missing key is the most likely one to be meant.
         let similar_missing_key = did_you_mean(&written, self.missing_keys().map(|key| key.name));
-        let help = match similar_missing_key
-            .or_else(|| did_you_mean(&written, names()))
-            .or_else(by_alias)
-        {
+        let help = match similar_missing_key.or_else(|| did_you_mean(&written, names())) {
             Some(name) => format!("did you mean `{name}`?"),
             None if self.keys.len() > MAX_KEYS_IN_HELP => {
                 let nearest = quoted(tally_base::nearest(&written, names(), 3), ", ");
@@ -227,7 +215,7 @@ impl Reader {
 
     /// The declaration of a key.
     pub fn key(&self, name: &str) -> Option<&Key> {
-        self.keys.iter().find(|key| key.is_called(name))
+        self.keys.iter().find(|key| key.name == name)
     }
 
     /// The folder that paths are relative to, if this is the top table of a file.
@@ -237,7 +225,7 @@ impl Reader {
 
     fn entry(&self, name: &str) -> Option<&Entry> {
         let key = self.key(name)?;
-        self.entries.iter().find(|entry| key.is_called(&entry.key))
+        self.entries.iter().find(|entry| entry.key == key.name)
     }
 
     /// Whether the file gives the key.
@@ -289,7 +277,7 @@ impl Reader {
         let written_value = if matches!(key.kind, Kind::Flat(_)) {
             // A flattened struct has no entry. It reads its keys from this table, so the empty value is only a stand-in.
             read(key.name, &override_value(key.name, "{}"), diagnostics)
-        } else if let Some(entry) = self.entries.iter().find(|entry| key.is_called(&entry.key)) {
+        } else if let Some(entry) = self.entries.iter().find(|entry| entry.key == key.name) {
             read(&entry.key, &entry.node, diagnostics)
         } else {
             // `Reader::new` has already reported the keys that the table itself requires.
@@ -374,7 +362,7 @@ impl Reader {
         both
     }
 
-    /// The documented name of the value of a key of [`Kind::Choice`].
+    /// The name of the value of a key of [`Kind::Choice`].
     pub fn choice(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<&'static str> {
         self.get(name, diagnostics)
     }

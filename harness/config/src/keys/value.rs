@@ -21,26 +21,20 @@ impl<'a> Field<'a> {
             .or_else(|| self.node.wrong_type(help(), diagnostics))
     }
 
-    /// The documented name of a value of [`Kind::Choice`].
+    /// The name of a value of [`Kind::Choice`].
     pub fn choice(&self, diagnostics: &mut Diagnostics) -> Option<&'static str> {
         let node = self.node.coerced_to_text();
         let text = self.element(&node).text(diagnostics)?;
         let key = self.name;
-        let Kind::Choice { of, aliases, instead } = self.kind else {
+        let Kind::Choice { of, instead } = self.kind else {
             return None;
         };
-        let lookup =
-            |pairs: &[(&str, &'static str)]| pairs.iter().find(|(name, _)| *name == text).map(|(_, to)| *to);
         let names = of.iter().map(|(name, _)| *name);
-        if let Some(name) = names
-            .clone()
-            .find(|name| *name == text)
-            .or_else(|| lookup(aliases))
-        {
+        if let Some(name) = names.clone().find(|name| *name == text) {
             return Some(name);
         }
-        let (code, label, help) = match lookup(instead) {
-            Some(hint) => (
+        let (code, label, help) = match instead.iter().find(|(name, _)| *name == text) {
+            Some((_, hint)) => (
                 "F0207",
                 "not available",
                 format!("{hint}; `{key}` can be {}", quoted(names, ", ")),
@@ -231,7 +225,7 @@ impl FromValue for String {
     }
 }
 
-/// The documented name of a value of [`Kind::Choice`].
+/// The name of a value of [`Kind::Choice`].
 impl FromValue for &'static str {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         field.choice(diagnostics)

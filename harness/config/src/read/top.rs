@@ -11,7 +11,6 @@ use crate::document::{Document, Value};
 use crate::expect::{self, ExpectKeys};
 use crate::keys::{Flat, Kind, Reader, Table, defaults};
 use crate::load::{self, LoadKeys};
-use crate::overrides::Scope;
 use crate::service::{self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, TargetKeys, WorkloadSafety};
 use crate::validate::{self, Places};
 use crate::{Experiment, Extension, Format, Load, Phases, RequestSpec, Safety, Service, Target, keys};
@@ -173,10 +172,8 @@ pub(super) fn read(
     let plugin_under_test = if service.is_none() { format.plugin } else { None };
     let compare = keys.compare.map(|table| {
         places.gates = table.place_of("fail_if");
-        let scope = Scope::new(FileKeys::SECTION, &format.additions);
         compare::read(
             &table,
-            &scope,
             plugin_under_test.map_or("target", |plugin| plugin.name()),
             diagnostics,
         )

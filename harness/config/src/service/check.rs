@@ -63,7 +63,7 @@ pub struct ReadBack {
 choices! {
     pub(crate) enum Moment {
         /// Every response to the load.
-        Response = "response" | "answer",
+        Response = "response",
         /// Acknowledged writes are read back with `request`: the most recent ones after each fault, and all of them after the load.
         After = "after",
     }

@@ -197,7 +197,7 @@ keys! {
         /// Environment variables for `command`, in addition to Tally's own.
         environment: Vec<(String, Template)> = Kind::Pairs;
         /// The working directory of `command`. Default: the directory of the experiment file.
-        working_dir: Option<Template>, alias "folder";
+        working_dir: Option<Template>;
         /// The user that `command` runs as if Tally runs as root. Otherwise it runs as you.
         user: Option<String>;
         /// Files that are written to `{{ folder }}` before the first start: `files."app.conf" = "port {{ port }}"`.

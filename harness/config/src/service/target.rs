@@ -53,7 +53,7 @@ keys! {
         ready: Option<Request>;
         /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
         /// service that Tally starts and with `workload`, `driver`, `roles` or `setup`, 1m with `compose` or `pods`, otherwise 2s.
-        ready_timeout: Option<Duration> = Kind::duration(1, HOUR), alias "patience";
+        ready_timeout: Option<Duration> = Kind::duration(1, HOUR);
         /// Headers for every request: `{ authorization = "Bearer {{ env.TOKEN }}" }`.
         headers: Vec<(String, Template)> = Kind::Headers;
         /// The condition under which a response is an error although its status is a success, as in GraphQL: `json('$.errors')`.
@@ -162,7 +162,6 @@ pub(crate) fn read_target(
         checks: Vec::new(),
         folder: PathBuf::new(),
         outside_base_path: None,
-        url_path: None,
         written_texts: Vec::new(),
         hosts: Vec::new(),
         agent_contexts: Vec::new(),
@@ -170,7 +169,6 @@ pub(crate) fn read_target(
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
 
-    service.url_path = path_with_placeholders(target);
     service.written_texts = written_texts(file, target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
@@ -205,14 +203,6 @@ fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagno
             .label("alone")
             .help(format!("add `{missing} = \"client.pem\"`"));
     }
-}
-
-/// See [`Service::url_path`].
-fn path_with_placeholders(target: &Reader) -> Option<String> {
-    let written = super::database_url::first_url(target.node("url")?).text()?;
-    let (_, path) = written.rsplit("://").next()?.split_once('/')?;
-    let is_http = target.scheme.is_none();
-    (is_http && path.contains("{{")).then(|| path.to_owned())
 }
 
 /// See [`Service::written_texts`]. The URL of a database needs none, because its client keeps it as written.

@@ -93,7 +93,7 @@ fn percentile(sorted: &[f64], percent: usize) -> f64 {
 fn experiment(name: &str, measure: u32, platform: &str, rate: &str, faults: &str) -> String {
     format!(
         "version = 1\nname = \"{name}\"\nseed = 7\nphases = {{ warmup = \"2s\", measure = \"{measure}s\", drain = \"5m\" }}\n\
-         [platform]\nprotocol = \"pbft\"\ntask-timeout = \"2s\"\nvisibility = \"4s\"\n{platform}\n\
+         [platform]\nprotocol = \"pbft\"\ntask_timeout = \"2s\"\nvisibility = \"4s\"\n{platform}\n\
          [[load]]\nname = \"single\"\npattern = \"constant\"\nrate = \"{rate}\"\nexpr = {{ kind = \"flat\" }}\n{faults}"
     )
 }

@@ -13,9 +13,6 @@ use tally_model::{Layer, PlatformConfig, SetRecord};
 pub struct LayerStatus {
     /// Which layer.
     pub operation: Layer,
-    /// Set if this is only one operation's part of that layer: the tasks are its own, and the sets are the layer's.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub part_of: Option<Layer>,
     /// Tasks that wait in the queue.
     pub visible: u64,
     /// Tasks that were received and are not done.
@@ -30,7 +27,7 @@ pub struct LayerStatus {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct PlatformStatus {
     /// The layers, in the order of [`PlatformConfig::layers`]; one that is started on demand is listed only
-    /// while it has sets. The parts of a shared pool follow it.
+    /// while it has sets.
     pub layers: Vec<LayerStatus>,
     /// Sets that exist, in any state.
     pub sets: u32,

@@ -61,14 +61,6 @@ impl PlatformConfig {
         [self.initial_layers().as_slice(), self.on_demand_layers()].concat()
     }
 
-    /// The operations that share a pool. Each is also reported by itself, under the name that its own layer would have.
-    pub const fn pooled_operations(&self) -> &'static [Operation] {
-        match self.pools {
-            Pools::Shared => &Operation::TASKS,
-            Pools::PerOperation | Pools::PerFunction => &[],
-        }
-    }
-
     /// The layer that takes an operation, apart from the calls of functions with a layer of their own.
     pub fn layer_of(&self, operation: Operation) -> Layer {
         match self.pools {

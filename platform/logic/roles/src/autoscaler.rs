@@ -22,7 +22,7 @@ use tally_model::{
     Change, Deadline, Instant, Layer, Machine, Observation, PlatformConfig, Put, QueueName, Scaler, SetId,
     SetRecord, SetState,
 };
-use tally_scaling::{ExternalScaler, LoadForecast, NoExternalScaler, PolicySet, ProgramPolicy, Rules};
+use tally_scaling::{ExternalScaler, NoExternalScaler, PolicySet, ProgramPolicy, Rules};
 
 use crate::fleet::{SCALE_PREFIX, SETS_PREFIX, ScaleTarget, scale_key};
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
@@ -43,13 +43,6 @@ pub enum Event {
         layer: Layer,
         /// The number of tasks.
         count: u64,
-    },
-    /// From now on the shared pool has these policies, none of which may need a forecast or a program.
-    SwitchPolicy {
-        /// The one that decides.
-        active: Scaler,
-        /// Those whose decisions are only recorded.
-        shadows: Vec<Scaler>,
     },
 }
 
@@ -381,12 +374,6 @@ impl Machine for Autoscaler {
                 scaler.on_enqueued(now, count);
                 if is_deciding {
                     scaler.poll_if_due(now, out);
-                }
-            }
-            Event::SwitchPolicy { active, shadows } => {
-                let policies = PolicySet::new(active, &shadows, self.rules, &LoadForecast::default());
-                if let Some(scaler) = self.scaler_mut(Layer::Shared) {
-                    scaler.switch_policies(policies);
                 }
             }
             Event::Port(event) => self.on_port_event(now, event, out),

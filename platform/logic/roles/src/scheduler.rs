@@ -355,11 +355,8 @@ impl Scheduler {
         if self.config.queues_tasks() {
             return;
         }
-        let layers = self.layers.iter().map(|&layer| (layer, self.tasks.depth(layer)));
-        let operations = self.config.pooled_operations().iter();
-        let operations =
-            operations.map(|&operation| (operation.into(), self.tasks.depth_in_shared_pool(operation)));
-        for (layer, depth) in layers.chain(operations) {
+        for &layer in &self.layers {
+            let depth = self.tasks.depth(layer);
             if self.published_depths[layer] != depth {
                 self.published_depths[layer] = depth;
                 out.push(Command::Depth { layer, depth });

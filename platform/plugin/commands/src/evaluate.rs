@@ -213,13 +213,11 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
         exit.word(),
         exit.code()
     ));
-    // `recoveries` compares each later arm with the baseline. `recovery` repeats the first of those comparisons, for
-    // scripts that read this older key.
+    // `recoveries` compares each later arm with the baseline.
     let topics = evaluation.sections.iter().map(|section| {
         json!({
             "name": section.name,
             "comparison": section.comparison,
-            "recovery": section.recoveries.first(),
             "recoveries": section.recoveries,
         })
     });

@@ -228,11 +228,7 @@ fn load_once_per_seed(
         let (source, mut experiment) = load(file, &with_seed, output)?;
         // `--start-delay` is already in the costs, which apply once the file's own delay is cleared. A delay from
         // `--set` wins over both.
-        if args.start_delay.is_some()
-            && overrides
-                .iter()
-                .all(|(key, _)| key.replace('-', "_") != "platform.start_delay")
-        {
+        if args.start_delay.is_some() && overrides.iter().all(|(key, _)| key != "platform.start_delay") {
             experiment.edit_platform(|platform| platform.scaling.start_delay = None);
         }
         Ok((source, experiment))

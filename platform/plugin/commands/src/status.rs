@@ -117,17 +117,9 @@ fn print_backlog(status: &GatewayStatus, output: &Output) {
     for layer in &status.layers {
         // The `Display` of a layer ignores the width.
         let name = layer.operation.to_string();
-        let remark = layer
-            .part_of
-            .map_or_else(String::new, |pool| format!(" (part of {pool})"));
         output.line(&format!(
-            "layer {name:<9}{} waiting, {} in flight, {} set(s) ready, {} starting{remark}",
+            "layer {name:<9}{} waiting, {} in flight, {} set(s) ready, {} starting",
             layer.visible, layer.in_flight, layer.ready, layer.starting
-        ));
-    }
-    if let Some(pool) = status.layers.iter().find_map(|layer| layer.part_of) {
-        output.line(&format!(
-            "totals         are those of `{pool}`; with `pools = \"per-operation\"` the layers add up"
         ));
     }
 }

@@ -242,7 +242,7 @@ mod tests {
             ("[platform]\nconnections = 9", "`connections`", &[Location::Sim]),
             ("[platform]\nbody = \"2KiB\"", "`body`", &[Location::Sim]),
             (
-                "[platform]\nidle-timeout = \"1s\"",
+                "[platform]\nidle_timeout = \"1s\"",
                 "`idle_timeout`",
                 &[Location::Sim],
             ),

@@ -48,20 +48,15 @@ const ROLES: Kind = Kind::Choice {
             "The gateway, the scheduler, the queues and everything else that every request passes.",
         ),
     ],
-    aliases: &[],
     instead: &[("node", "`kind = \"node-kill\"` kills the victim's node")],
 };
-const OPERATIONS: Kind = Kind::Choice {
-    of: &[
-        ("add", "Additions."),
-        ("sub", "Subtractions."),
-        ("mul", "Multiplications."),
-        ("div", "Divisions."),
-        ("call", "Calls of functions."),
-    ],
-    aliases: &[("+", "add"), ("-", "sub"), ("*", "mul"), ("/", "div")],
-    instead: &[],
-};
+const OPERATIONS: Kind = Kind::choice(&[
+    ("add", "Additions."),
+    ("sub", "Subtractions."),
+    ("mul", "Multiplications."),
+    ("div", "Divisions."),
+    ("call", "Calls of functions."),
+]);
 /// The `part` that selects the leader of etcd, and what the fault log calls that victim.
 pub const ETCD: &str = "etcd";
 const PARTS: Kind = Kind::choice(&[

@@ -25,11 +25,11 @@ use work::WorkKeys;
 macro_rules! settings {
     ($name:ident in $title:literal for $target:ty {$(
         $(#[doc = $help:literal])+
-        $key:ident: $type:ty $(= $kind:expr)? $(, default $default:literal)? $(, alias $alias:literal)?
+        $key:ident: $type:ty $(= $kind:expr)? $(, default $default:literal)?
         $(=> [$($field:ident).+ $(by $convert:path)?])?;
     )+} $($rest:tt)*) => {
         keys! {
-            struct $name in $title { $($(#[doc = $help])+ $key: $type $(= $kind)? $(, default $default)? $(, alias $alias)?;)+ }
+            struct $name in $title { $($(#[doc = $help])+ $key: $type $(= $kind)? $(, default $default)?;)+ }
             $($rest)*
         }
 
@@ -100,7 +100,7 @@ settings! {
         /// virtual time.
         start_delay: Option<Duration> = Kind::duration(10, 30_000) => [scaling.start_delay];
         /// In virtual time: the number of CPUs that all processes share, including pods that are starting. Default: unlimited.
-        cpus: Option<u32> = Kind::integer(1, 1_024), alias "processors" => [scaling.processors];
+        cpus: Option<u32> = Kind::integer(1, 1_024) => [scaling.processors];
         /// A change of the service times during the measure phase. Default: none.
         drift: Option<DriftKeys>;
         /// Parameters of the `hpa` policy.

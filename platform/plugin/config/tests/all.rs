@@ -11,6 +11,5 @@ mod plan;
 mod pools;
 mod property;
 mod schema;
-mod spelling;
 mod target;
 mod vocabulary;

@@ -66,7 +66,7 @@ fn every_key_changes_the_experiment() {
                 .unwrap_or_else(|diagnostics| panic!("{key}: {diagnostics:#?}\n{text}"))
         };
         assert_ne!(read(&one), read(&other), "`{key}` is read and forgotten");
-        seen.insert(key.replace('-', "_"));
+        seen.insert(key.to_owned());
     };
     let drain = "drain = \"60s\"";
     for (key, prerequisites, value) in PLATFORM {
@@ -283,9 +283,9 @@ fn keys_of_two_kinds_of_target_are_refused() {
 #[test]
 fn a_key_for_another_mode_is_refused() {
     for (key, mode) in [
-        ("count-leader-vote = false", "protocol=collect"),
-        ("report-poll = \"1s\"", "dispatch=report"),
-        ("report-sleep = \"1s\"", "dispatch=report"),
+        ("count_leader_vote = false", "protocol=collect"),
+        ("report_poll = \"1s\"", "dispatch=report"),
+        ("report_sleep = \"1s\"", "dispatch=report"),
     ] {
         let text = file("", "drain = \"60s\"", key, CONSTANT_LOAD, "");
         let diagnostics = parse(&text, format()).unwrap_err();

@@ -130,7 +130,7 @@ fn network_faults_affect_only_the_selected_routes() {
         affected.map(|(from, to)| format!("{from}>{to}")).collect()
     };
     assert_eq!(LOAD, "");
-    assert_eq!(affected("kind = \"silence\"", &["service"]), [">service"]);
+    assert_eq!(affected("kind = \"blackhole\"", &["service"]), [">service"]);
     let slow = "kind = \"slow\"\ndelay = \"1ms\"\nprogram = \"a\"";
     assert_eq!(affected(slow, &["a"]), ["b>a", "c>a", "service>a"]);
     assert_eq!(
@@ -170,7 +170,7 @@ fn network_faults_of_members_are_validated() {
         "kind = \"partition\"\nrole = \"follower\"\npick = \"minority\"",
         "kind = \"partition\"\nrole = \"follower\"\npick = \"majority\"",
         "kind = \"partition\"\nmember = \"add-0/replica-2\"",
-        "kind = \"silence\"\nrole = \"leader\"\nway = \"back\"",
+        "kind = \"blackhole\"\nrole = \"leader\"\ndirection = \"downstream\"",
         "kind = \"slow\"\nrole = \"worker\"\npick = \"all\"\nduplicate = 0.5\nreorder = 1",
         "kind = \"slow\"\nrole = \"worker\"\ndelay = \"5ms\"\njitter = \"5ms\"\nloss = 0.1",
     ] {
@@ -191,7 +191,7 @@ fn network_faults_of_members_are_validated() {
             "kind = \"slow\"\nrole = \"worker\"\nbandwidth = \"1KiB\"",
             "`bandwidth`",
         ),
-        ("kind = \"silence\"\nrole = \"worker\"\nfrom = \"a\"", "`from`"),
+        ("kind = \"blackhole\"\nrole = \"worker\"\nfrom = \"a\"", "`from`"),
         (
             "kind = \"partition\"\nrole = \"control-plane\"",
             "workers and replicas",
@@ -253,12 +253,12 @@ fn host_faults_are_accepted_only_where_they_apply() {
         ("", format!("kind = \"disk-slow\"\ndelay = \"5ms\"\n{CONTROL}")),
         ("", format!("kind = \"power-loss\"\ncache = \"1s\"\n{CONTROL}")),
         ("", format!("kind = \"clock\"\noffset = \"-1h\"\n{CONTROL}")),
-        ("", "kind = \"busy\"\ncores = 2".to_owned()),
-        (PROGRAM, "kind = \"busy\"".to_owned()),
+        ("", "kind = \"cpu-stress\"\ncores = 2".to_owned()),
+        (PROGRAM, "kind = \"cpu-stress\"".to_owned()),
         (STORE, "kind = \"power-loss\"".to_owned()),
         (STORE, "kind = \"disk-slow\"\ndelay = \"5ms\"".to_owned()),
-        (LOCAL, "kind = \"busy\"".to_owned()),
-        (PROGRAM, "kind = \"memory\"\nmost = \"64MiB\"".to_owned()),
+        (LOCAL, "kind = \"cpu-stress\"".to_owned()),
+        (PROGRAM, "kind = \"memory\"\nlimit = \"64MiB\"".to_owned()),
     ] {
         assert_eq!(messages(target, &fault), [""; 0], "{fault}");
     }
@@ -285,17 +285,17 @@ fn host_faults_are_accepted_only_where_they_apply() {
             format!("kind = \"clock\"\noffset = \"3 days\"\n{CONTROL}"),
             "3 days",
         ),
-        ("", format!("kind = \"busy\"\n{CONTROL}"), "`role`"),
+        ("", format!("kind = \"cpu-stress\"\n{CONTROL}"), "`role`"),
         (
             "",
-            format!("kind = \"memory\"\nmost = \"64MiB\"\n{CONTROL}"),
+            format!("kind = \"memory\"\nlimit = \"64MiB\"\n{CONTROL}"),
             "`memory`",
         ),
         (PROGRAM, "kind = \"disk-full\"".to_owned(), "`disk-full`"),
         (PROGRAM, "kind = \"memory\"".to_owned(), "`limit`"),
         (
             LOCAL,
-            "kind = \"memory\"\nmost = \"64MiB\"".to_owned(),
+            "kind = \"memory\"\nlimit = \"64MiB\"".to_owned(),
             "`memory`",
         ),
         (LOCAL, "kind = \"power-loss\"".to_owned(), "`power-loss`"),
@@ -304,7 +304,7 @@ fn host_faults_are_accepted_only_where_they_apply() {
             "kind = \"power-loss\"\ncache = \"1s\"".to_owned(),
             "`cache`",
         ),
-        (REMOTE, "kind = \"busy\"".to_owned(), "`busy`"),
+        (REMOTE, "kind = \"cpu-stress\"".to_owned(), "`cpu-stress`"),
     ] {
         let reported = messages(target, &fault);
         assert!(
@@ -314,7 +314,7 @@ fn host_faults_are_accepted_only_where_they_apply() {
     }
 }
 
-/// A kind is stored and logged as in earlier releases, by its current names and by its released ones, and can be restored.
+/// A kind is stored and logged as in earlier releases, and can be restored.
 #[test]
 fn kinds_keep_their_stored_form() {
     const STORE: &str = "[target]\ncommand = [\"./x\", \"{{ folder }}\"]";
@@ -325,12 +325,6 @@ fn kinds_keep_their_stored_form() {
     );
     for (target, keys, logged, stored) in [
         (STORE, "'kill'", "kill", json!("kill")),
-        (
-            STORE,
-            "'silence'\nway = 'there'",
-            "silence",
-            network("silence", "there"),
-        ),
         (
             STORE,
             "'blackhole'\ndirection = 'upstream'",
@@ -344,9 +338,7 @@ fn kinds_keep_their_stored_form() {
             network("silence", "back"),
         ),
         (STORE, "'half-open'", "half-open", network("half-open", "both")),
-        (STORE, "'busy'", "busy", busy.clone()),
         ("", "'cpu-stress'", "busy", busy),
-        (STORE, "'memory'\nmost = '1MiB'", "memory", memory.clone()),
         (STORE, "'memory'\nlimit = '1MiB'", "memory", memory),
         (STORE, "'disk-full'", "disk-full", json!({ "disk": "full" })),
         (

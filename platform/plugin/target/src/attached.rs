@@ -2,23 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
-use tally_local::{PolicyLease, State, StateFile};
-use tally_model::{Operation, PlatformConfig, Pools, Scaler};
-use tally_supervisor::poll_until;
+use tally_local::{State, StateFile};
+use tally_model::{Operation, PlatformConfig};
 use tally_trial::TrialError;
 
 use super::gateway::Client;
 
 /// Timeout for reading the platform's settings.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long the platform may take to switch its policy, which it normally does within a fraction of a second.
-const SWITCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The platform that `tally up` started, if it has these settings or can switch to them.
+/// The platform that `tally up` started, if it has these settings.
 ///
 /// # Errors
 /// If none runs, or one with other settings.
@@ -30,66 +27,6 @@ pub fn attached(wanted: &PlatformConfig) -> Result<State, TrialError> {
         state.ok_or_else(|| TrialError::Setup("no platform runs; `tally up` starts one".to_owned()))?;
     check_settings_match(state.http, wanted).map_err(TrialError::Refused)?;
     Ok(state)
-}
-
-/// Whether the platform is a shared pool with its default policy, and the experiment states the default of files.
-/// Stating a default must not keep a file from attaching.
-fn needs_policy_switch(running: &PlatformConfig, wanted: &PlatformConfig) -> bool {
-    running.pools == Pools::Shared
-        && running.scaler == PlatformConfig::shared_pool().scaler
-        && wanted.scaler == PlatformConfig::default().scaler
-}
-
-/// While it exists, a running platform scales by the policy of the experiment instead of its own.
-pub(crate) struct PolicySwitch {
-    lease: PolicyLease,
-    http: SocketAddr,
-    own_policy: Scaler,
-}
-
-impl PolicySwitch {
-    /// Returns once the wanted policy is in effect; none if it already was.
-    pub(crate) fn begin(state: &State, wanted: &PlatformConfig) -> Result<Option<Self>, String> {
-        let running = running_config(state.http)?;
-        if !needs_policy_switch(&running, wanted) {
-            return Ok(None);
-        }
-        let lease = retry(|| PolicyLease::take(&state.data, wanted.scaler))
-            .map_err(|error| format!("cannot switch the platform to `{}`: {error}", wanted.scaler))?;
-        await_policy(state.http, wanted.scaler)?;
-        Ok(Some(Self {
-            lease,
-            http: state.http,
-            own_policy: running.scaler,
-        }))
-    }
-
-    /// Waits until the platform has its own policy again, so that the next trial finds it as this one did.
-    pub(crate) fn end(self) -> Result<(), String> {
-        drop(self.lease);
-        await_policy(self.http, self.own_policy)
-    }
-}
-
-fn await_policy(http: SocketAddr, policy: Scaler) -> Result<(), String> {
-    retry(|| {
-        if running_config(http)?.scaler == policy {
-            return Ok(());
-        }
-        Err(format!(
-            "the running platform does not switch to `{policy}`: start it again with this program \
-             (`tally down`, `tally up`), or leave out --attach"
-        ))
-    })
-}
-
-fn retry<T, E>(attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
-    let started = Instant::now();
-    poll_until(
-        Duration::from_millis(20),
-        || started.elapsed() > SWITCH_TIMEOUT,
-        attempt,
-    )
 }
 
 /// The `--set` overrides that make experiments match the shared pool of a plain `tally up`. They are returned only if
@@ -107,7 +44,7 @@ pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, Strin
     let differing: Vec<_> = wanted.iter().filter(|config| pool_of(config) != shared).collect();
     let all_can_adapt = differing.iter().all(|config| {
         pool_of(config) == default
-            && (config.scaler == running.scaler || needs_policy_switch(&running, config))
+            && [running.scaler, PlatformConfig::default().scaler].contains(&config.scaler)
     });
     if pool_of(&running) != shared || differing.is_empty() || !all_can_adapt {
         return Vec::new();
@@ -144,11 +81,7 @@ fn running_config(http: SocketAddr) -> Result<PlatformConfig, String> {
 /// # Errors
 /// The settings that differ, with both values and a remedy.
 fn check_settings_match(http: SocketAddr, wanted: &PlatformConfig) -> Result<(), String> {
-    let mut running = running_config(http)?;
-    if needs_policy_switch(&running, wanted) {
-        running.scaler = wanted.scaler;
-    }
-    let differing = differences(&running, wanted);
+    let differing = differences(&running_config(http)?, wanted);
     if differing.is_empty() {
         return Ok(());
     }
@@ -260,7 +193,7 @@ fn flatten_settings(path: &str, value: &Value, settings: &mut BTreeMap<String, S
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Bounds, Dispatch, Protocol, Work, WorkDistribution, WorkKind};
+    use tally_model::{Bounds, Dispatch, Protocol, Scaler, Work, WorkDistribution, WorkKind};
 
     use super::*;
 

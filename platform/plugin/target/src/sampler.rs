@@ -61,7 +61,7 @@ impl<'a> Sampler<'a> {
         // The requests above take time, so the sample is dated when the status has arrived.
         sample.at = self.trial.start().elapsed();
         sample.pending = status.pending;
-        for layer in status.layers.iter().filter(|layer| layer.part_of.is_none()) {
+        for layer in status.layers {
             // The layers of all functions share one position, so their counts are added up.
             let index = LayerSample::index_of(layer.operation);
             sample.visible[index] += layer.visible;

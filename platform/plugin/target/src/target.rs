@@ -13,7 +13,7 @@ use tally_platform_config::PlatformPlan;
 use tally_platform_history::{Oracle, PlatformWriter as _};
 use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
-use crate::attached::{PolicySwitch, attached};
+use crate::attached::attached;
 use crate::deploy::{Arm, ClusterTarget, kind_conditions, start};
 use crate::functions::Functions;
 use crate::http_load::{HttpClient, HttpLoad};
@@ -44,7 +44,6 @@ impl Target for Platform {
         let oracle = functions.oracle(trial)?;
 
         let config = trial.experiment.platform();
-        let mut policy_switch = None;
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
                 let started = start(target, config.clone(), *arm, None, trial);
@@ -57,17 +56,7 @@ impl Target for Platform {
                 let platform = started.map_err(TrialError::Setup)?;
                 (Box::new(Cluster(platform.clone())), Some(Box::new(platform)))
             }
-            None if self.attach => {
-                let state = attached(config)?;
-                policy_switch = PolicySwitch::begin(&state, config).map_err(TrialError::Setup)?;
-                if policy_switch.is_some() {
-                    trial.step(&format!(
-                        "the platform scales by `{}` until this trial ends",
-                        config.scaler
-                    ));
-                }
-                (Box::new(Local(state)), None)
-            }
+            None if self.attach => (Box::new(Local(attached(config)?)), None),
             None => {
                 let (world, owned) = start_locally(trial)?;
                 (Box::new(world), Some(Box::new(owned)))
@@ -84,7 +73,6 @@ impl Target for Platform {
             functions,
             oracle,
             http: None,
-            policy_switch,
         });
 
         if let Err(error) = running.prepare() {
@@ -137,7 +125,6 @@ struct RunningPlatform<'a> {
     sampler: Mutex<Sampler<'a>>,
     /// The handle that stops the platform; `None` if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
-    policy_switch: Option<PolicySwitch>,
     /// Whether the platform's processes descend from this process.
     is_descendant: bool,
     cluster: Option<&'a (ClusterTarget, Arm)>,
@@ -237,10 +224,6 @@ impl Deployment for RunningPlatform<'_> {
 
     fn stop(self: Box<Self>) -> Result<(), String> {
         drop((self.sampler, self.world));
-        // The lease is gone either way, so a platform that does not confirm it has nothing left to clean up.
-        if let Some(Err(problem)) = self.policy_switch.map(PolicySwitch::end) {
-            self.trial.event(&problem);
-        }
         let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
         let stopped = started.map_or(Ok(()), StartedPlatform::stop);
         let released = self

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tally_embedded::{Disk, Embedded, Error as StoreError, Settings};
 use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
 use tally_http::GatewayHandle;
-use tally_model::{Instant, NodeId, Observation, Pools, Step};
+use tally_model::{Instant, NodeId, Observation, Step};
 use tally_ports::Clock;
 use tally_process::scheduler::Hints;
 use tally_process::status::Status;
@@ -27,7 +27,6 @@ use tokio_util::task::TaskTracker;
 use crate::announce::{Announcement, announce, read_config};
 use crate::config::{ControlPlaneConfig, PodConfig, cluster_bytes};
 use crate::disk_and_clock::{FaultNotice, FaultyDisk};
-use crate::policy_lease;
 use crate::private::CONTROL_PLANE_LOG;
 
 /// Capacity of the stream event channel.
@@ -98,15 +97,6 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     .with_secret(config.secret.expose());
 
     let autoscaler = autoscaler::start(&context);
-    if config.platform.pools == Pools::Shared {
-        tokio::spawn(policy_lease::follow(
-            config.data.clone(),
-            config.platform.clone(),
-            autoscaler.clone(),
-            Arc::clone(&gateway_parts.status),
-        ));
-    }
-
     let (trigger_sender, triggers) = mpsc::channel(TRIGGER_CAPACITY);
     let hints = scheduler_hints(Arc::clone(&context.depths), autoscaler, admin::start(&context));
     scheduler::start(&context, streams, stream_events, triggers, hints);

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use tally_http::{LayerStatus, PlatformStatus, StatusSource};
 use tally_model::{
-    ByLayer, Change, Depth, Layer, Observation, PlatformConfig, QueueName, Scaler, SetId, SetRecord,
-    SetState, Step,
+    ByLayer, Change, Depth, Layer, Observation, PlatformConfig, QueueName, SetId, SetRecord, SetState, Step,
 };
 use tally_ports::{MetadataStore, Queue, Watch};
 use tokio::sync::Notify;
@@ -35,19 +34,15 @@ struct Snapshot {
     dead_letters: u64,
     polled_at: Option<Instant>,
     faults_raised: u64,
-    /// The policy in effect, if it has been switched since the start.
-    policy: Option<Scaler>,
 }
 
 impl Snapshot {
-    /// The layers in use: those that start with the platform, and others while they have sets. Then the parts
-    /// of a shared pool.
+    /// The layers in use: those that start with the platform, and others while they have sets.
     fn layers(&self, platform: &PlatformConfig) -> Vec<Layer> {
         let mut layers = platform.layers();
         layers.retain(|layer| {
             !platform.on_demand_layers().contains(layer) || self.sets.keys().any(|set| set.layer == *layer)
         });
-        layers.extend(platform.pooled_operations().iter().copied().map(Layer::from));
         layers
     }
 }
@@ -83,11 +78,6 @@ impl Status {
 
     fn with_snapshot<T>(&self, act: impl FnOnce(&mut Snapshot) -> T) -> T {
         act(&mut self.snapshot.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Reports this as the platform's `scaler` from now on.
-    pub fn set_policy(&self, policy: Scaler) {
-        self.with_snapshot(|snapshot| snapshot.policy = Some(policy));
     }
 
     /// Counts faults.
@@ -148,19 +138,12 @@ impl StatusSource for Status {
 
     fn status(&self) -> PlatformStatus {
         self.with_snapshot(|snapshot| {
-            let part_of = |layer: Layer| {
-                let is_pooled = self.platform.pooled_operations().contains(&layer.operation()?);
-                is_pooled.then_some(Layer::Shared)
-            };
             let count_sets = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
-                let sets = snapshot
-                    .sets
-                    .range(SetId::all_of(part_of(layer).unwrap_or(layer)));
+                let sets = snapshot.sets.range(SetId::all_of(layer));
                 sets.filter(|(_, set)| wanted(set.state)).count() as u32
             };
             let status_of = |layer: Layer| LayerStatus {
                 operation: layer,
-                part_of: part_of(layer),
                 visible: snapshot.depths[layer].visible,
                 in_flight: snapshot.depths[layer].in_flight,
                 ready: count_sets(layer, &|state| state == SetState::Ready),
@@ -179,10 +162,7 @@ impl StatusSource for Status {
                 faults: snapshot.faults_raised,
                 dead: snapshot.dead_letters,
                 rss_bytes: Some(own_resident_bytes()),
-                config: Some(PlatformConfig {
-                    scaler: snapshot.policy.unwrap_or(self.platform.scaler),
-                    ..self.platform.clone()
-                }),
+                config: Some(self.platform.clone()),
                 cluster: self.cluster,
             }
         })

@@ -47,7 +47,6 @@ const OPERATIONS: &([Key; 64], usize) = &{
 impl FromValue for AnyModel {
     const KIND: Kind = Kind::Choice {
         of: &MODELS,
-        aliases: &[],
         instead: &[],
     };
 

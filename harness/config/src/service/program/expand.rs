@@ -20,8 +20,8 @@ use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
 
 /// The most bytes that variables may add to the table of one node.
 const MAX_EXPANSION_BYTES: usize = 1 << 20;
-/// Placeholders that a variable must not hide. It may hide `host`, since files with such a variable must keep working.
-const BUILT_IN: &[&str] = &["node", "index", "port", "folder", "env"];
+/// Placeholders that a variable must not hide.
+const BUILT_IN: &[&str] = &["node", "index", "host", "port", "folder", "env"];
 
 const VARS: Kind = Kind::Custom(&CustomKind {
     example: "{ peers = { each = \"127.0.0.1:{{ port }}\" } }",
@@ -167,7 +167,7 @@ impl Layout {
         };
 
         let expanded = table.map_entries(|entry| {
-            let is_layout_key = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
+            let is_layout_key = Self::SECTION.keys.iter().any(|key| key.name == entry.key);
             if !is_layout_key {
                 rewrite(&mut entry.node, &lookup);
             }

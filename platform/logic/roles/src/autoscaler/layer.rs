@@ -125,12 +125,6 @@ impl LayerScaler {
         self.apply_decisions(now, decisions, out);
     }
 
-    /// Replaces the policies. The new ones continue from the last decision, with the next signal.
-    pub(super) fn switch_policies(&mut self, policies: PolicySet) {
-        self.policies = policies;
-        self.policies.start(self.wanted_sets);
-    }
-
     /// Records how long a set took from being requested to being ready.
     pub(super) fn record_startup(&mut self, took: Duration) {
         self.startup_times.add(took);

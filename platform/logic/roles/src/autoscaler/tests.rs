@@ -320,25 +320,3 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
         [(at(200), 0.0), (at(201), 1.0), (at(72_202), 0.0)]
     );
 }
-
-/// `kalman` would stay at one set, because no task has ended.
-#[test]
-fn a_switched_policy_makes_the_next_decision() {
-    let mut bench = Bench::new(Autoscaler::new(&PlatformConfig::shared_pool()), None);
-    let switch = Event::SwitchPolicy {
-        active: Scaler::Threshold,
-        shadows: Vec::new(),
-    };
-    bench.autoscaler.handle(at(1), switch, &mut bench.out);
-    let depth = Depth {
-        visible: 3 * 4 * 16,
-        in_flight: 0,
-    };
-    bench.deliver(2, PortEvent::Depth(QueueName::Layer(Layer::Shared), Ok(depth)));
-
-    let decided = bench.out.iter().rev().find_map(|command| match command {
-        Command::Observe(observation) if observation.step == Step::Decision => observation.value,
-        _ => None,
-    });
-    assert_eq!(decided, Some(3.0));
-}

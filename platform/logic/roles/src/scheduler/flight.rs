@@ -7,9 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
-use tally_model::{
-    ByLayer, Deadline, Depth, Instant, Job, Layer, Operation, Receipt, SetId, TaskId, TaskMessage,
-};
+use tally_model::{ByLayer, Deadline, Depth, Instant, Job, Layer, Receipt, SetId, TaskId, TaskMessage};
 
 use super::receipts::Receipts;
 use super::room::{Cost, SetLoad};
@@ -68,7 +66,6 @@ pub(super) struct TaskTracker {
     turns: ByLayer<Turns>,
     in_flight: BTreeMap<TaskId, Assignment>,
     in_flight_by_layer: ByLayer<u64>,
-    in_flight_by_operation: [u64; Operation::TASKS.len()],
     loads: BTreeMap<SetId, SetLoad>,
     by_expiry: BTreeSet<(Instant, TaskId)>,
 }
@@ -96,14 +93,6 @@ impl TaskTracker {
         Depth {
             visible: self.waiting_count(layer) as u64,
             in_flight: self.in_flight_by_layer[layer],
-        }
-    }
-
-    /// The part of the shared pool's depth that one operation makes up.
-    pub(super) fn depth_in_shared_pool(&self, operation: Operation) -> Depth {
-        Depth {
-            visible: self.turns[Layer::Shared].len_of(operation) as u64,
-            in_flight: self.in_flight_by_operation[operation.index()],
         }
     }
 
@@ -184,7 +173,6 @@ impl TaskTracker {
         self.by_expiry.insert((expires, task));
         self.loads.entry(set).or_default().add(&waiting.lane, cost);
         self.in_flight_by_layer[waiting.layer] += 1;
-        self.in_flight_by_operation[waiting.message.job.operation.index()] += 1;
         self.in_flight.insert(
             task,
             Assignment {
@@ -201,7 +189,6 @@ impl TaskTracker {
         let assignment = self.in_flight.remove(&task)?;
         self.by_expiry.remove(&(assignment.expires, task));
         self.in_flight_by_layer[assignment.waiting.layer] -= 1;
-        self.in_flight_by_operation[assignment.waiting.message.job.operation.index()] -= 1;
         if let Some(load) = self.loads.get_mut(&assignment.set) {
             load.remove(&assignment.waiting.lane, assignment.cost);
             if load.tasks == 0 {

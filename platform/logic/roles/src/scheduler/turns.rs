@@ -42,15 +42,6 @@ impl Turns {
         self.len
     }
 
-    /// The number of waiting tasks of one operation.
-    pub(super) fn len_of(&self, operation: Operation) -> usize {
-        let of_operator = |operator| self.lanes.get(&Lane::Operator(operator)).map_or(0, VecDeque::len);
-        match operation {
-            Operation::Call => self.len - Operation::ALL.into_iter().map(of_operator).sum::<usize>(),
-            operator => of_operator(operator),
-        }
-    }
-
     /// Adds a new task at the end of its lane.
     pub(super) fn push_back(&mut self, lane: Lane, task: TaskId) {
         self.len += 1;

@@ -25,7 +25,7 @@ pub(crate) struct Evaluate {
     )]
     pub(crate) only: Vec<String>,
     /// Write the report (evaluation.html, README.md and its charts) here instead of beside the trials.
-    #[arg(long = "out", alias = "into", value_name = "DIR")]
+    #[arg(long = "out", value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
     /// Only print what is left to run, and how long it will take.
     #[arg(long, conflicts_with = "into")]

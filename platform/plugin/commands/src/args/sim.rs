@@ -7,7 +7,7 @@ use clap::Args;
 
 /// The default protocols of a swarm, which draws a random platform for each seed. Changing the list
 /// changes what every seed gives.
-const PROTOCOLS: &str = "none,pbft,vote,collect";
+const PROTOCOLS: &str = "none,pbft,direct,vote,collect";
 
 /// A number of threads.
 fn parse_jobs(text: &str) -> Result<usize, String> {

@@ -94,11 +94,7 @@ fn read_policy(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Scale
                 "`--against hpa-queue` compares with a live autoscaler",
             ),
         ];
-        let kind = Kind::Choice {
-            of: &WORDS,
-            aliases: &[],
-            instead,
-        };
+        let kind = Kind::Choice { of: &WORDS, instead };
         return Scaler::from_name(Field { kind, ..*field }.choice(diagnostics)?);
     }
     Scaler::from_name(text).or_else(|| {

@@ -29,7 +29,7 @@ keys! {
         /// Whether replicas repeat the work. Default: `false`.
         replicas: Option<bool>;
         /// The percentage of a `delay` that uses the CPU. Default: `0`.
-        cpu: Option<u8> = Kind::integer(0, 100), alias "processor";
+        cpu: Option<u8> = Kind::integer(0, 100);
     }
 }
 

@@ -76,7 +76,7 @@ delay = "50ms"
 jitter = "5ms"
 bandwidth = "64KiB"
 loss = 0.01
-way = "there"
+direction = "upstream"
 at = "5s"
 for = "1s"
 [[fault]]
@@ -90,7 +90,7 @@ for = "1s"
 [[fault]]
 name = "small"
 kind = "memory"
-most = "64MiB"
+limit = "64MiB"
 at = "9s"
 for = "1s"
 [[expect]]
@@ -192,8 +192,8 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("check.read_your_writes", "read_your_writes = true", "read_your_writes = false"),
     ("fault.program", "program = \"store\"", "program = \"service\""),
     ("fault.every", "for = \"2s\"", "for = \"2s\"\nevery = \"7s\""),
-    ("fault.from", "way = \"there\"", "way = \"there\"\nfrom = \"store\""),
-    ("fault.direction", "way = \"there\"", "way = \"back\""),
+    ("fault.from", "direction = \"upstream\"", "direction = \"upstream\"\nfrom = \"store\""),
+    ("fault.direction", "direction = \"upstream\"", "direction = \"downstream\""),
     ("fault.delay", "delay = \"50ms\"", "delay = \"60ms\""),
     ("fault.jitter", "jitter = \"5ms\"", "jitter = \"6ms\""),
     ("fault.bandwidth", "\"64KiB\"", "\"65KiB\""),

@@ -7,7 +7,7 @@ use super::client::Client;
 
 /// The platform's backlog and capacity.
 ///
-/// No count has a default, so one that the gateway renames cannot be read as zero.
+/// No field has a default, so one that the gateway renames cannot be read as zero.
 #[derive(Debug, Deserialize)]
 pub struct Status {
     /// Accepted requests without an outcome.
@@ -21,8 +21,6 @@ pub struct Status {
 pub struct LayerStatus {
     /// Which layer.
     pub operation: Layer,
-    /// The layer that already includes these tasks and sets, if any.
-    pub part_of: Option<Layer>,
     /// Tasks that wait.
     pub visible: u64,
     /// Tasks that were received and are not done.

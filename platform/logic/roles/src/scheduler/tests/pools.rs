@@ -219,24 +219,3 @@ fn a_set_gets_many_calls_only_while_they_are_brief() {
     }
     assert_eq!(bench.scheduler.tasks.depth(layer).in_flight, 3);
 }
-
-#[test]
-fn a_shared_pool_tells_the_depth_of_each_operation() {
-    let mut bench = Bench::new(|config| config.pools = Pools::Shared);
-    let depths = |bench: &Bench| {
-        [Layer::Add, Layer::Mul, Layer::Call, Layer::Shared]
-            .map(|layer| bench.scheduler.published_depths[layer])
-            .map(|depth| (depth.visible, depth.in_flight))
-    };
-    call(&mut bench, "slow", 0..5);
-    // These are the products `2*(5)` and `2*(6)`.
-    call(&mut bench, "2*", 5..7);
-    assert_eq!(depths(&bench), [(0, 0), (2, 0), (5, 0), (7, 0)]);
-
-    bench.set(Layer::Shared, 1, SetState::Ready);
-    assert_eq!(depths(&bench), [(0, 0), (0, 2), (2, 3), (2, 5)]);
-    for assigned in bench.assigned() {
-        finish(&mut bench, assigned, SLOW);
-    }
-    assert_eq!(depths(&bench), [(0, 0), (0, 0), (0, 2), (0, 2)]);
-}
