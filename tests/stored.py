@@ -18,7 +18,7 @@ from fractions import Fraction
 from itertools import pairwise
 from pathlib import Path
 
-UNSAFE = 4
+INCONCLUSIVE, UNSAFE = 3, 4
 # The runs with a violation, in the archives that have no file `verdicts`.
 UNSAFE_RUNS = {"orders", "forget", "08-sentinel-split-brain", "sqlite-wal", "postgres-repeatable-read", "register-etcd", "queue", "lock"}
 WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -30,6 +30,12 @@ def run(command, expected_code=0, env=None):
     return done.stdout.strip()
 
 
+def has_reads_of_keys(path):
+    """Whether a load of the run had `reads`, which Tally no longer checks."""
+    contracts = (json.loads(file.read_text()) for file in path.glob("trials/*/contract.json"))
+    return any(load.get("reads_keys") for contract in contracts for load in contract["loads"])
+
+
 def check_runs(tally, folder):
     listed = folder / "verdicts"
     codes = dict(line.split() for line in listed.read_text().splitlines()) if listed.exists() else {}
@@ -37,7 +43,8 @@ def check_runs(tally, folder):
     assert runs, "the archive has no runs"
     for path in runs:
         name = path.parent.name
-        run([tally, "check", path], int(codes.get(f"runs/{name}", UNSAFE if name in UNSAFE_RUNS else 0)))
+        code = int(codes.get(f"runs/{name}", UNSAFE if name in UNSAFE_RUNS else 0))
+        run([tally, "check", path], INCONCLUSIVE if has_reads_of_keys(path) else code)
         stored = json.loads((path / "results.json").read_text())
         page = folder / f"{path.name}.html"
         assert stored["verdict"] in run([tally, "report", path, "--out", page]), f"the report of {name} has another verdict"

@@ -233,8 +233,8 @@ name = "gap"
 phases = { warmup = "0s", measure = "4s", drain = "5s" }
 target = { url = "http://ADDRESS" }
 load = [
-  { name = "write", users = 1, think = "20ms", request = "PUT /k", body = "{{ id }}", writes = { key = "k", value = "{{ id }}" } },
-  { name = "read", users = 2, think = "200ms", request = "GET /k", reads = { key = "k", value = "body" } },
+  { name = "write", users = 1, think = "20ms", request = "PUT /k", body = "{{ id }}" },
+  { name = "read", users = 2, think = "200ms", request = "GET /k" },
 ]
 expect = [{ that = "offered > 150" }]
 "#;

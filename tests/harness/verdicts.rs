@@ -41,19 +41,6 @@ fn writes(server: &MockServer, check: &str, rest: &str) -> String {
     )
 }
 
-/// Writes and reads of one key.
-fn register(server: &MockServer, value: &str, target: &str) -> String {
-    format!(
-        "version = 1\nname = 'register'\nphases = {{ warmup = '0s', measure = '2s', drain = '2s' }}\n\
-         [target]\nurl = 'http://{}'\n{target}\n\
-         [[load]]\nname = 'write'\npattern = 'constant'\nrate = '10/s'\nrequest = 'PUT /k'\nbody = '{value}'\n\
-         writes = {{ key = 'k', value = '{value}' }}\n\
-         [[load]]\nname = 'read'\npattern = 'constant'\nrate = '37/s'\nrequest = 'GET /k?n={{{{ n }}}}'\n\
-         reads = {{ key = 'k', value = 'body' }}\n",
-        server.address
-    )
-}
-
 fn run(sandbox: &Sandbox, text: &str) -> Done {
     let file = sandbox.write("case.toml", text);
     sandbox.tally(&["run", "-v", &file, "--progress", "plain"])
@@ -330,38 +317,6 @@ fn a_lost_write_is_shown_with_both_requests_as_sent() {
     assert!(stored(&sandbox, "report.html").contains("404 no such item"));
 }
 
-/// A correct store of one key. `quirk` sees the values so far and the request, and may respond in its place.
-fn key(
-    quirk: impl Fn(&mut Vec<String>, &str, &str) -> Option<Vec<u8>> + Send + Sync + 'static,
-) -> MockServer {
-    let values = Mutex::new(vec!["left by an earlier run".to_owned()]);
-    server(move |method, target, body| {
-        let mut values = values.lock().unwrap();
-        quirk(&mut values, target, body).unwrap_or_else(|| {
-            values.extend((method == "PUT").then(|| body.to_owned()));
-            response("200 X", "", values.last().unwrap().as_bytes())
-        })
-    })
-}
-
-#[test]
-fn a_running_store_may_hold_data_from_an_earlier_run() {
-    // The first writes are refused, so that reads certainly see the old value.
-    let refused = AtomicU32::new(0);
-    let store = key(move |_, _, body| {
-        (!body.is_empty() && refused.fetch_add(1, Ordering::Relaxed) < 5).then(|| status(429))
-    });
-    let sandbox = Sandbox::new();
-    run(&sandbox, &register(&store, "{{ id }}", "")).expect_of_run(0);
-    assert_eq!(validity(&sandbox), "valid");
-}
-
-#[test]
-fn values_that_repeat_are_bad_input() {
-    let done = run(&Sandbox::new(), &register(&key(|_, _, _| None), "same", "")).expect(2);
-    assert!((done.out + &done.err).contains("more than once"));
-}
-
 #[test]
 fn a_read_back_of_items_that_replace_each_other_is_bad_input() {
     let (sandbox, store) = (Sandbox::new(), server(|_, _, _| status(200)));
@@ -371,49 +326,32 @@ fn a_read_back_of_items_that_replace_each_other_is_bad_input() {
     run(&sandbox, &shared("that = 'status == 200'")).expect(3);
 }
 
-/// Every third write takes effect, its connection breaks, and its retry gets 409.
+/// Each write takes effect, its connection breaks, and its retry gets 409.
 #[test]
 fn a_refused_retry_does_not_undo_its_first_attempt() {
-    let store = key(|values, _, body| {
-        if values.iter().any(|value| value == body) {
-            return Some(status(409));
+    let seen = Mutex::new(std::collections::BTreeSet::new());
+    let store = server(move |_, target, _| {
+        if seen.lock().unwrap().insert(target.to_owned()) {
+            HANG_UP.to_vec()
+        } else {
+            status(409)
         }
-        (!body.is_empty() && values.len() % 3 == 0).then(|| {
-            values.push(body.to_owned());
-            b"HTTP/1.1 200 X\r\nContent-Length: 9\r\n\r\ncut".to_vec()
-        })
     });
     let sandbox = Sandbox::new();
-    let done = run(
-        &sandbox,
-        &register(&store, "{{ id }}", "attempts = 3\ntimeout = '300ms'"),
-    )
-    .expect_of_run(0);
-    assert!(done.out.contains("status 409"), "{}", done.out);
-}
-
-#[test]
-fn one_stale_read_is_one_conflict_with_its_key_values_and_times() {
-    static STALE: Mutex<Option<u64>> = Mutex::new(None);
-    let store = key(|values, target, _| {
-        let (mut stale, n) = (STALE.lock().unwrap(), target.strip_prefix("/k?n=")?);
-        (values.len() > 18 && stale.is_none()).then(|| {
-            *stale = n.parse().ok();
-            response("200 X", "", values[0].as_bytes())
-        })
-    });
-    let sandbox = Sandbox::new();
-    let done = run(&sandbox, &register(&store, "{{ id }}", "")).expect(4);
-    let found = trial(&sandbox)["correctness"].take();
-    assert_eq!(found["violations"].as_array().unwrap().len(), 1, "{}", done.out);
-    let violation = &found["violations"][0];
-    assert_eq!(violation["request"].as_u64(), *STALE.lock().unwrap());
-    let read = violation["evidence"].as_array().unwrap().last().unwrap();
-    assert_eq!(
-        (&read["key"], &read["value"]),
-        (&"k".into(), &"left by an earlier run".into())
+    let text =
+        scenario(&store, "request = 'PUT /{{ n }}'").replace("' }\nexpect", "', attempts = 3 }\nexpect");
+    run(&sandbox, &text);
+    let history = std::fs::read(sandbox.path("runs/latest/trials/0001/history.jsonl.zst")).unwrap();
+    let history = String::from_utf8(zstd::decode_all(&history[..]).unwrap()).unwrap();
+    let refused: Vec<_> = history
+        .lines()
+        .filter(|line| line.contains(r#""status":409"#))
+        .collect();
+    assert!(!refused.is_empty(), "{history}");
+    assert!(
+        refused.iter().all(|line| line.contains(r#""fate":"info""#)),
+        "{history}"
     );
-    assert_eq!(read["request"], format!("GET /k?n={}", violation["request"]));
 }
 
 #[test]

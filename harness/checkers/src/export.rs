@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
+use tally_consistency::History;
 use tally_consistency::jepsen::Reservation;
-use tally_consistency::{History, InitialState};
 use tally_history::{CheckResult, Result, TrialReader, Validity};
 
 use crate::checker::Options;
-use crate::model::declared::margin;
 use crate::model::{check_history, histories, model_result};
 use crate::registry::Registry;
 
@@ -25,13 +24,12 @@ pub struct Exported {
     pub doubt: Option<Reservation>,
 }
 
-/// The history of each load with a model. The loads with `reads` and `writes` share one, named after the first that reads.
+/// The history of each load with a model.
 ///
 /// # Errors
 /// If the trial cannot be read.
 pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported>> {
-    let contract = reader.contract()?.unwrap_or_default();
-    let (models, mut declared) = histories(reader, registry.plugins())?;
+    let models = histories(reader, registry.plugins())?;
     // Only the doubts are wanted, which need no search.
     let options = Options {
         time_limit: Duration::ZERO,
@@ -52,24 +50,6 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
         let doubt = result_of(&format!("{load}: {}", history.model()))
             .and_then(|result| reservation(result, history_doubt.as_deref(), is_misread));
         exports.push(Exported { load, history, doubt });
-    }
-
-    if let Some(load) = contract.loads.iter().find(|load| load.reads_keys) {
-        if let Some(uncertainty) = contract.clock_uncertainty {
-            declared.widen(|time| margin(uncertainty, time));
-        }
-        if contract.initial != InitialState::Empty {
-            declared.infer_initial_values();
-        }
-        // A value that was there before it was written looks as if it was read too early.
-        let is_misread = |result: &CheckResult| {
-            result.validity == Validity::CannotTell && contract.initial != InitialState::Empty
-        };
-        exports.push(Exported {
-            load: load.name.clone(),
-            history: declared,
-            doubt: result_of("register").and_then(|result| reservation(result, None, is_misread(result))),
-        });
     }
     Ok(exports)
 }

@@ -16,6 +16,7 @@
 //!
 //! Gaps in the record itself, such as a torn tail or missing lines, are Tally's fault and make the result *incomplete*.
 
+mod accesses;
 mod atomicity;
 mod availability;
 mod checker;

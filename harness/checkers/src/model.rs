@@ -5,7 +5,6 @@
 //! test.
 
 mod coverage;
-pub(crate) mod declared;
 mod recorded;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -274,21 +273,19 @@ fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     ))
 }
 
-/// The name and history of each load with a model, and whether it is misread; and the history of all `reads` and `writes`.
+/// The name and history of each load with a model, and whether it is misread.
 pub(crate) fn histories(
     reader: &TrialReader,
     plugins: &[&dyn Plugin],
-) -> Result<(Vec<(String, History, bool)>, History)> {
+) -> Result<Vec<(String, History, bool)>> {
     let contract = reader.contract()?.unwrap_or_default();
     let mut recordings = Recordings::open(reader, &contract)?;
-    let mut declared = declared::empty();
     let tail = read_history(&reader.history_path(), plugins, |line| {
         if let Line::Request(record) = line.overtime_as_request() {
             recordings.add(record);
-            declared::add(&mut declared, record, str::to_owned);
         }
     })?;
     let recorded = recordings.close(tail != Tail::Clean).into_iter();
     let recorded = recorded.map(|recorded| (recorded.load, recorded.history, recorded.is_misread));
-    Ok((recorded.collect(), declared))
+    Ok(recorded.collect())
 }

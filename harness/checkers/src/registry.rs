@@ -38,7 +38,7 @@ impl Default for Registry {
                 availability::new,
                 durability::new,
                 new_checker::<atomicity::Atomicity>,
-                new_checker::<model::declared::Declared>,
+                new_checker::<crate::accesses::Accesses>,
                 model::new,
             ],
             plugins: Vec::new(),

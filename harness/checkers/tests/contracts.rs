@@ -41,23 +41,20 @@ fn checked(lines: &[Value], contract: Contract, faults: Vec<FaultRecord>) -> Che
 }
 
 #[test]
-fn a_read_is_stale_only_beyond_the_uncertainty_of_the_agents_clocks() {
+fn a_stored_history_of_reads_and_writes_does_not_pass_unchecked() {
     let access = |value, write| json!({ "access": { "key": "k", "value": value, "write": write } });
-    let safety = |read_at, clock_uncertainty| {
-        let lines = [
-            request(0, 10, access("old", true)),
-            request(1, 100, access("new", true)),
-            request(2, read_at, access("old", false)),
-        ];
-        let contract = Contract {
-            clock_uncertainty,
-            ..Contract::default()
-        };
-        checked(&lines, contract, Vec::new()).safety
-    };
-    assert_eq!(safety(104, None), Safety::Unsafe);
-    assert_eq!(safety(104, Some(3 * MILLISECOND)), Safety::Clean);
-    assert_eq!(safety(110, Some(3 * MILLISECOND)), Safety::Unsafe);
+    let lines = [
+        request(0, 10, access("old", true)),
+        request(1, 100, access("new", true)),
+        request(2, 200, access("old", false)),
+    ];
+    let report = checked(&lines, Contract::default(), Vec::new());
+    assert_ne!(report.safety, Safety::Clean);
+    assert!(
+        report
+            .doubts()
+            .any(|doubt| doubt.cause.contains("no longer checks"))
+    );
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn export(
             .map(|exported| format!("`--load {}`", exported.load))
             .collect();
         return Err(if flags.is_empty() {
-            refusal("has no load with `model` or `reads`")
+            refusal("has no load with a `model`")
         } else {
             refusal(&format!("needs {}", flags.join(" or ")))
         });

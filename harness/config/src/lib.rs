@@ -82,8 +82,8 @@ pub use service::{
 };
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, REHEARSED_ITERATIONS,
-    REHEARSED_REQUESTS, ReadBack, Register, RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url,
-    Workload, WorkloadKind, WorkloadName,
+    REHEARSED_REQUESTS, ReadBack, RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload,
+    WorkloadKind, WorkloadName,
 };
 pub use service::{
     ConfigFile, Link, LinkMode, NodeAction, NodeCall, Port, Ports, SetupNodes, Topology, node_address,

@@ -38,7 +38,7 @@ pub use program::{
     ConfigFile, NodeAction, NodeCall, Port, Ports, Program, SetupNodes, node_address, unknown_name,
 };
 pub(crate) use request::RequestKeys;
-pub use request::{CommandLine, Connect, Data, Register, RequestSpec, RowOrder};
+pub use request::{CommandLine, Connect, Data, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
 pub use scenario::{

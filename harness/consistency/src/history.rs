@@ -225,8 +225,6 @@ pub struct History {
     pub(crate) symbols: Symbols,
     /// What each key holds at first.
     pub(crate) initial: Symbol,
-    /// How the keys start, if the experiment chose them. See [`History::declare`].
-    pub(crate) declared: Option<InitialState>,
 }
 
 impl History {
@@ -237,7 +235,6 @@ impl History {
             operations: Vec::new(),
             symbols: Symbols::default(),
             initial: Symbol::NIL,
-            declared: None,
         }
     }
 
@@ -281,12 +278,6 @@ impl History {
                 }
             }
         }
-    }
-
-    /// Notes that the experiment chose the keys and values, not Tally. Values may then repeat, and keys start as
-    /// `initial` says.
-    pub const fn declare(&mut self, initial: InitialState) {
-        self.declared = Some(initial);
     }
 
     /// Adds an operation.

@@ -17,7 +17,6 @@ mod report;
 mod rotation;
 mod symbol;
 mod timeline;
-mod uncertainty;
 
 pub use budget::{Budget, DEFAULT_MEMORY, DEFAULT_TIME};
 pub use call::{Call, Ended, Reply};

@@ -31,9 +31,6 @@ pub struct Contract {
     pub has_named_statuses: bool,
     /// What the keys of a register held before the trial.
     pub initial: InitialState,
-    /// By how many nanoseconds an agent's clock may have differed from the harness's at the start; none without agents.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub clock_uncertainty: Option<u64>,
     /// Whether the load was generated to meet the checkers' [`Coverage`](crate::Coverage). Trials without it keep the verdict that
     /// they had when they ran.
     #[serde(default, skip_serializing_if = "crate::is_default")]
@@ -70,7 +67,8 @@ pub struct LoadContract {
     /// Those checks, in the order in which they are applied. Empty in older trials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<CheckContract>,
-    /// Whether its requests read keys of a register.
+    /// Whether its requests read keys that other loads wrote. Only trials of earlier releases have such loads.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub reads_keys: bool,
     /// The consistency model that its history is checked against.
     #[serde(default, skip_serializing_if = "Option::is_none")]

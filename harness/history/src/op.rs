@@ -95,7 +95,7 @@ pub struct Op {
     pub function: String,
     /// When it was due, in nanoseconds since the start of the trial.
     pub intended: u64,
-    /// What it does to a key, if its load has `reads` or `writes`.
+    /// What it does to a key, in a trial of an earlier release whose load had `reads` or `writes`.
     pub register: Option<RegisterOp>,
     /// The operation in the terms of its load's model. Only that model's checker interprets it.
     pub input: Option<Box<Value>>,

@@ -279,10 +279,7 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
-        let contract = Contract {
-            clock_uncertainty,
-            ..self.client.contract()
-        };
+        let contract = self.client.contract();
         self.trial.write(|writer| writer.contract(&contract));
         for scenario in self.scenarios() {
             scenario

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Response, SendError, Sent};
-use tally_history::{Cause, Completion, Observed, Op, Outcome, RequestRecord, SIGN_IN, Timing, Transcript};
-use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values, canonical};
+use tally_history::{Cause, Completion, Op, Outcome, RequestRecord, SIGN_IN, Timing, Transcript};
+use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values};
 
 pub(crate) use self::evidence::describe;
 use self::evidence::failure_cause;
@@ -67,8 +67,7 @@ pub fn complete(
             completion(loads, load, request, values, exchange)
         })
     });
-    let register = loads.register_op(position);
-    if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
+    if sent.sent_ns.is_some() && done.outcome != Outcome::Ok {
         done.transcript = Some(Transcript {
             request: loads.as_sent(position),
             response: loads.with_row_masked(position, || describe(exchange, request)),
@@ -76,7 +75,6 @@ pub fn complete(
     }
     let op = Op {
         node: sent.node,
-        register,
         ..Op::new(sent.n, position.load, loads.line(position), sent.intended_ns)
     };
     (RequestRecord { op, done }, captured)
@@ -196,7 +194,7 @@ fn with_response(
         .unwrap_or_else(|_| request.protocol.status(response));
     let is_expected = is_expected_status(load, status, values);
     let is_error = status.is_error();
-    let mut done = unchecked_completion(load, request, sent, response, status);
+    let mut done = unchecked_completion(request, sent, response, status);
 
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
@@ -239,13 +237,12 @@ fn with_response(
     };
 
     let objection = match examined {
-        Ok((captured, observed)) => {
+        Ok(captured) => {
             if sign_in.is_none() {
                 load.access.note_served();
             }
             done.unconfirmed = !confirms_effect;
             done.needs_read_back = confirms_effect && !load.read_backs.is_empty();
-            done.observed = done.observed.or(observed);
             return (done, captured);
         }
         Err(objection) => objection,
@@ -255,7 +252,7 @@ fn with_response(
         Meaning::Refused => Outcome::Fail,
         Meaning::Done | Meaning::Unknown => Outcome::Unknown,
     };
-    if is_error && done.observed.is_none() && !status.is_cluster_redirect() {
+    if is_error && !status.is_cluster_redirect() {
         done.failed_check = failed_status_check(load, response, request, values);
     }
     done.checks = judge_each_check(load, response, request, sent, values, &objection);
@@ -283,7 +280,6 @@ fn is_expected_status(load: &BoundLoad, status: Status, values: &Values<'_>) -> 
 
 /// A completion with the times and with what the status says. Its outcome is `Ok` until there is an objection.
 fn unchecked_completion(
-    load: &BoundLoad,
     request: &PreparedRequest,
     sent: &Sent,
     response: &Response,
@@ -300,9 +296,6 @@ fn unchecked_completion(
         done.code = Some(status.to_string());
     } else if status.is_error() {
         done.code = request.protocol.error(response).0;
-    }
-    if load.value_extractor().is_some() && status.is_gone() {
-        done.observed = Some(Observed::Absent);
     }
     done
 }
@@ -391,7 +384,7 @@ fn failed_status_check(
     failed.map(|(name, _)| name.clone())
 }
 
-/// Applies the load's checks. With `confirms_effect`, also returns the captured value and what a read observed.
+/// Applies the load's checks. With `confirms_effect`, also returns the captured value.
 fn examine(
     load: &BoundLoad,
     response: &Response,
@@ -399,36 +392,31 @@ fn examine(
     took: Duration,
     values: &Values<'_>,
     confirms_effect: bool,
-) -> Result<(String, Option<Observed>), Objection> {
+) -> Result<String, Objection> {
     let require_data = || {
-        if load.has_checked_writes() || load.value_extractor().is_some() {
+        if load.has_checked_writes() {
             request.require_data(response).map_err(Objection::Undecided)?;
         }
         Ok(())
     };
 
-    if load.checks.is_empty() && load.capture.is_none() && load.value_extractor().is_none() {
+    if load.checks.is_empty() && load.capture.is_none() {
         request
             .protocol
             .validate(&request.bound, response)
             .map_err(Objection::Undecided)?;
         require_data()?;
-        return Ok((String::new(), None));
+        return Ok(String::new());
     }
     let examined = request.decode(response, took, |decoded| {
         apply_checks(&load.checks, decoded, values)?;
         require_data()?;
         if !confirms_effect {
-            return Ok((String::new(), None));
+            return Ok(String::new());
         }
         let extract = |value: &BoundCheck| value.extract(decoded, values).map_err(Objection::Undecided);
-        let observed = load.value_extractor().map(extract).transpose()?;
-        let observed = observed.map(|value| match value {
-            Some(value) => Observed::Value(canonical(&value).into_owned()),
-            None => Observed::Absent,
-        });
         let Some(capture) = &load.capture else {
-            return Ok((String::new(), observed));
+            return Ok(String::new());
         };
         match extract(capture)? {
             None => Err(Objection::Check {
@@ -438,7 +426,7 @@ fn examine(
             Some(value) if value.chars().count() > MAX_CAPTURE_CHARS => Err(Objection::Undecided(format!(
                 "the value to capture has more than {MAX_CAPTURE_CHARS} characters"
             ))),
-            Some(value) => Ok((value, observed)),
+            Some(value) => Ok(value),
         }
     });
     examined.unwrap_or_else(|why| Err(Objection::Undecided(why)))

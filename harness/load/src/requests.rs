@@ -25,8 +25,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 use serde::{Deserialize, Serialize};
 use tally_clients::{Origin, Origins};
 use tally_config::{Connect, Url};
-use tally_history::{Doubt, RegisterOp};
-use tally_request::{BoundCheck, BoundTemplate, Call, ParseError, Values, canonical};
+use tally_history::Doubt;
+use tally_request::{BoundCheck, Call, ParseError, Values};
 use tally_trial::TrialError;
 
 use crate::access::Access;
@@ -60,7 +60,6 @@ pub(crate) struct BoundLoad {
     pub(crate) read_backs: Vec<ReadBackCheck>,
     /// The value to capture from a response for reading back.
     pub(crate) capture: Option<BoundCheck>,
-    register: Option<BoundRegister>,
     /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
     pub(crate) has_users: bool,
     /// Where the response to a step ends, if it is a stream of events.
@@ -97,9 +96,7 @@ impl BoundLoad {
 
     /// Whether a checker relies on its acknowledgements.
     pub(crate) const fn has_checked_writes(&self) -> bool {
-        self.has_effect
-            || !self.read_backs.is_empty()
-            || matches!(self.register, Some(BoundRegister::Writes { .. }))
+        self.has_effect || !self.read_backs.is_empty()
     }
 
     /// How many requests or iterations its rows are enough for, if each needs its own. With a login, rows belong to users.
@@ -133,28 +130,6 @@ impl BoundLoad {
             None => &self.lines[index],
         }
     }
-
-    /// Where a response has the value of the key, if this load reads keys.
-    pub(crate) const fn value_extractor(&self) -> Option<&BoundCheck> {
-        match &self.register {
-            Some(BoundRegister::Reads { value, .. }) => Some(value),
-            Some(BoundRegister::Writes { .. }) | None => None,
-        }
-    }
-}
-
-/// How a load accesses the keys of a key-value store. See `tally_config::Register`.
-#[derive(Debug)]
-enum BoundRegister {
-    Writes {
-        key: BoundTemplate,
-        value: BoundTemplate,
-    },
-    Reads {
-        key: BoundTemplate,
-        /// Extracts the value of the key from the response.
-        value: BoundCheck,
-    },
 }
 
 /// The requests of all loads.
@@ -313,25 +288,6 @@ impl BoundLoads {
             load.credentials(load.rows.row(u64::from(position.ordinal))),
             describe,
         )
-    }
-
-    /// What a request does to a key, if its load has `reads` or `writes`.
-    pub(crate) fn register_op(&self, position: RequestPosition) -> Option<RegisterOp> {
-        let register = self.load(position.load).register.as_ref()?;
-        self.values(position, |values| {
-            let text = |template: &BoundTemplate| {
-                let mut text = String::new();
-                template.write(values, &mut text);
-                text
-            };
-            Some(match register {
-                BoundRegister::Writes { key, value } => RegisterOp::Write {
-                    key: text(key),
-                    value: canonical(&text(value)).into_owned(),
-                },
-                BoundRegister::Reads { key, .. } => RegisterOp::Read { key: text(key) },
-            })
-        })
     }
 
     pub(crate) fn request(&self, position: RequestPosition) -> &PreparedRequest {

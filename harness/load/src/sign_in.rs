@@ -105,8 +105,8 @@ impl SignIn {
         passes_checks: impl FnOnce() -> bool,
     ) -> Intent {
         let access = &load.access;
-        // A checker would take a success as an acknowledged write, or as the value of a key.
-        let feeds_checker = load.has_checked_writes() || load.value_extractor().is_some();
+        // A checker would take a success as an acknowledged write.
+        let feeds_checker = load.has_checked_writes();
         if !feeds_checker && (access.is_anonymous || request.purpose == Purpose::Session) {
             return Intent::Meant;
         }
@@ -115,7 +115,7 @@ impl SignIn {
         let checks_content = any_check(BoundCheck::asks_content);
         // The user has said what the right page contains, which outranks a guess from its URL.
         let checks_page = any_check(|check| check.asks_content() && check.asks_body());
-        let may_be_served = self.may_serve_users && !feeds_checker;
+        let may_be_served = self.may_serve_users && !load.has_checked_writes();
         // A write such as a registration may rightly end at the sign-in page; reading it back then confirms it.
         let intent =
             if checks_page || any_check(BoundCheck::asks_destination) || (feeds_checker && checks_content) {
@@ -176,7 +176,6 @@ impl SignIn {
             self.reason_with_remedy()
         });
         done.unconfirmed = false;
-        done.observed = None;
     }
 }
 

@@ -8,8 +8,7 @@ use super::{blocks, files, has_extension, pages, read};
 pub(super) const PAGE: &str = "docs/reference/keys/alternatives.md";
 
 /// Keys that work, but for which the manual teaches something else.
-pub(super) const ALTERNATIVES: &str =
-    "target.command load.reads load.writes load.requests load.targets load.capture";
+pub(super) const ALTERNATIVES: &str = "target.command load.requests load.targets load.capture";
 
 fn alternatives(experiment: &str) -> Vec<&'static str> {
     let file: Table = experiment.parse().unwrap();

@@ -153,7 +153,7 @@ impl Recordings {
 
 /// Adds a request to `history`. If it may have taken effect more than once, each earlier attempt is added too, with an
 /// unknown outcome.
-pub(super) fn push(
+fn push(
     history: &mut History,
     record: &RequestRecord,
     key: Value,
@@ -179,11 +179,7 @@ pub(super) fn push(
     };
 
     if done.may_repeat {
-        // A redirect can repeat a declared write within one attempt.
-        let is_declared = op.register.is_some();
-        let min_attempts = if is_declared { 2 } else { 1 };
-        let attempts = done.attempts.max(min_attempts);
-        for _ in 1..attempts {
+        for _ in 1..done.attempts {
             history.push(&entry)?;
         }
     }

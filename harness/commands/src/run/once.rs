@@ -159,8 +159,6 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
             ..Iterations::default()
         };
         spec.is_traced = true;
-        // Reads and writes of keys are not checked for consistency.
-        spec.register = None;
 
         service.loads.push(spec);
         loads.push(load);

@@ -47,9 +47,9 @@ impl Needs {
         let iteration_rows = if scenario.is_some() { iterations } else { 0.0 };
         self.scratch += (requests + iteration_rows) * SCRATCH_PER_ROW;
 
-        if spec.model.is_some() || spec.register.is_some() {
-            let (memory, record) = match spec.model.as_ref().map(|spec| spec.model) {
-                Some(AnyModel::Append(_)) => (MEMORY_PER_TRANSACTION, RECORD_PER_TRANSACTION),
+        if let Some(model) = &spec.model {
+            let (memory, record) = match model.model {
+                AnyModel::Append(_) => (MEMORY_PER_TRANSACTION, RECORD_PER_TRANSACTION),
                 _ => (MEMORY_PER_OPERATION, RECORD_PER_OPERATION),
             };
             self.memory += requests * memory;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Check, Name, Request, Template};
+use tally_request::{Check, Request, Template};
 use tally_workloads::Fingerprint;
 
 use super::content::Content;
@@ -25,9 +25,6 @@ pub struct RequestSpec {
     /// A file of requests, in the formats of vegeta.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<PathBuf>,
-    /// The key that each request reads or writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub register: Option<Register>,
     /// The expression that extracts the id of the created object from a response: `json('$.id')`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture: Option<Check>,
@@ -144,26 +141,6 @@ impl RequestSpec {
     }
 }
 
-/// Reads or writes of keys, whose history must be linearizable.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Register {
-    /// A write. Its value must be unique to the request.
-    Writes {
-        /// The key.
-        key: Template,
-        /// What is written.
-        value: Template,
-    },
-    /// A read; the response contains the value.
-    Reads {
-        /// The key.
-        key: Template,
-        /// The expression for the value in the response: `json('$.value')`, `body`.
-        value: Check,
-    },
-}
-
 /// A table of values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
@@ -246,11 +223,6 @@ keys! {
         columns: Vec<String>;
         /// The order in which the rows of `data` are used.
         rows: RowOrder, default "circular";
-        /// Declares that `request` writes a key: `{ key = "{{ row.key }}", value = "{{ id }}" }`. Every value must be unique.
-        /// Reads are then checked too.
-        writes: Option<Write>;
-        /// Declares that `request` reads a key: `{ key = "{{ row.key }}", value = "json('$.value')" }`.
-        reads: Option<ReadKeys>;
         /// Extracts the id of what `request` created from the response: `json('$.id')`, `header('location')`. Checks with
         /// `when = "after"` use it as `{{ captured }}`. At most 1,024 characters.
         capture: Option<Check>;
@@ -267,20 +239,6 @@ keys! {
         content: Flat<Content>;
     }
     @instead { "name" | "check" | "weight" | "capture" | "think" => "it is a key of a step: write `steps` instead of `requests`" }
-
-    pub(crate) struct Write in "`writes`" {
-        /// The key that is written: `{{ row.key }}`.
-        key: Template;
-        /// The value that is written: `{{ id }}`.
-        value: Template;
-    }
-
-    pub(crate) struct ReadKeys in "`reads`" {
-        /// The key that is read: `{{ row.key }}`.
-        key: Template;
-        /// Where the response has the value: `json('$.value')` or `body`.
-        value: Check;
-    }
 }
 
 impl RequestKeys {
@@ -376,7 +334,6 @@ impl RequestKeys {
     /// A load whose requests are independent of each other.
     fn to_plain_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
         require_in_request(load, &initially_set(load), diagnostics);
-        self.refuse_generated_keys(load, diagnostics);
         let single_request = self.request.as_ref().map(|addressed| &addressed.request);
         let mut requests = Vec::new();
         requests.extend(self.content.0.apply_to_request(single_request, load, diagnostics));
@@ -412,51 +369,12 @@ impl RequestKeys {
                 .help("write `[[load.requests]]` with `request = \"GET /\"` below it");
         }
 
-        load.refuse_together(
-            ["writes", "reads"],
-            "a request reads a key or writes it, not both",
-            "write two loads",
-            diagnostics,
-        );
-        let register = match (&self.writes, &self.reads) {
-            (Some(Write { key, value }), _) => Some(Register::Writes {
-                key: key.clone(),
-                value: value.clone(),
-            }),
-            (_, Some(ReadKeys { key, value })) => Some(Register::Reads {
-                key: key.clone(),
-                value: value.clone(),
-            }),
-            _ => None,
-        };
         Some(RequestSpec {
             requests,
-            register,
             capture: self.capture.clone(),
             targets: self.targets.clone(),
             ..RequestSpec::default()
         })
-    }
-
-    /// Reports generators such as `{{ uuid }}` in `reads` and `writes`. Each use yields a new value, so the recorded
-    /// key or value would differ from the one that was sent.
-    fn refuse_generated_keys(&self, load: &Reader, diagnostics: &mut Diagnostics) {
-        let writes = self
-            .writes
-            .iter()
-            .flat_map(|write| [("writes", &write.key), ("writes", &write.value)]);
-        for (key, template) in writes.chain(self.reads.iter().map(|read| ("reads", &read.key))) {
-            if template.names().any(|name| matches!(name, Name::Generated(_))) {
-                load.invalid(
-                    key,
-                    "F0460",
-                    "a generated value is new wherever it appears",
-                    diagnostics,
-                )
-                .label("not the value of the request")
-                .help("use `{{ id }}` or `{{ row.COLUMN }}`");
-            }
-        }
     }
 }
 

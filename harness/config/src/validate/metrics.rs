@@ -128,15 +128,12 @@ fn describe_unavailable(unavailable: Metric, subject: Subject) -> (String, &'sta
 /// If no check in the file can detect the violations that `metric` counts, the help text that says what to change.
 fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str> {
     let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
-    // A load with `reads` or `writes` has its keys checked as registers.
-    let has_register = service.loads.iter().any(|spec| spec.register.is_some());
     let mut models = service.loads.iter().filter_map(|spec| spec.model.as_ref());
     if models.any(|model| model.detects(metric)) {
         return None;
     }
     let all_have_models = !service.loads.is_empty() && service.loads.iter().all(|spec| spec.model.is_some());
     match metric {
-        Metric::Wrong if has_register => None,
         Metric::Lost | Metric::Wrong | Metric::Duplicated | Metric::Conflicting if all_have_models => {
             Some("leave this out: any violation of a model makes the run unsafe")
         }
@@ -146,9 +143,7 @@ fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str>
         Metric::Duplicated if read_backs().all(|after| after.count.is_none()) => {
             Some("add `count` to a [[check]] with `when = \"after\"`, or leave this out")
         }
-        Metric::Conflicting if !has_register => {
-            Some("say which keys the loads use, with `reads` and `writes`")
-        }
+        Metric::Conflicting => Some("add a load with `model = \"register\"`, or leave this out"),
         _ => None,
     }
 }

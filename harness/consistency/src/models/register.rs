@@ -1,7 +1,6 @@
 //! Registers: the reads, writes, compare-and-sets and deletes of each key are linearizable.
 
 mod check;
-mod declared;
 mod explain;
 mod lists;
 mod search;

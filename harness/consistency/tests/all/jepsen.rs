@@ -307,31 +307,6 @@ fn an_export_keeps_the_lease_the_holders_and_the_doubt() {
     }
 }
 
-#[test]
-fn what_a_run_did_not_know_is_no_violation() {
-    let is_valid = |history: &_| {
-        tally_consistency::check(history, &Budget::default())
-            .counts
-            .is_empty()
-    };
-    for (second, is_explained) in [("old", true), ("older", false)] {
-        let mut history = history(
-            AnyModel::Register(Register {}),
-            &[op("read", "old", 1, 2), op("read", second, 3, 4)],
-        );
-        history.infer_initial_values();
-        assert_eq!(is_valid(&history), is_explained);
-    }
-    let mut history = history(
-        AnyModel::Register(Register {}),
-        &[op("read", 1, 10, 20), op("write", 1, 30, 40)],
-    );
-    history.widen(|_| 4);
-    assert!(!is_valid(&history));
-    history.widen(|_| 1);
-    assert!(is_valid(&history));
-}
-
 proptest! {
     #![proptest_config(ProptestConfig {
         failure_persistence: None,

@@ -65,13 +65,10 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
     None
 }
 
-/// Whether the experiment would notice lost data, by a read-back, a register or a consistency model.
+/// Whether the experiment would notice lost data, by a read-back or a consistency model.
 fn checks_for_losses(service: &Service) -> bool {
     service.checks.iter().any(|check| check.after.is_some())
-        || service
-            .loads
-            .iter()
-            .any(|load| load.register.is_some() || load.model.is_some())
+        || service.loads.iter().any(|load| load.model.is_some())
 }
 
 /// Completes `network` with its links. The links of the load are never included, because the service would be blamed

@@ -100,7 +100,7 @@ struct Stored<'a> {
     /// The user took this response for an expired login, and logged in again.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
-    /// With `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.
+    /// Only in runs of earlier releases, for a load with `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access: Option<Access<'a>>,
     /// With a model: the operation.

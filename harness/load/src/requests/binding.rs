@@ -6,16 +6,13 @@
 use std::sync::atomic::AtomicU32;
 use std::sync::{Mutex, OnceLock};
 
-use tally_config::{Experiment, Plan, Register, RequestSpec, Service, Url};
+use tally_config::{Experiment, Plan, RequestSpec, Service, Url};
 use tally_core::{DiskFault, Moment, Primitive};
-use tally_request::{BoundCheck, Draws, Name, ParseError, Request, Scope, Template, Within};
+use tally_request::{BoundCheck, Draws, Name, Request, Scope, Template};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
-use super::{
-    BoundLoad, BoundLoads, BoundRegister, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions,
-    steps,
-};
+use super::{BoundLoad, BoundLoads, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions, steps};
 use crate::body_files::searchable;
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
@@ -86,8 +83,8 @@ impl BoundLoads {
                 connect: spec.connect,
                 iterations: spec.iterations,
                 records_iterations,
-                // A model or a register would read a value that its history does not explain.
-                allows_extra_writes: spec.model.is_none() && spec.register.is_none(),
+                // A model would read a value that its history does not explain.
+                allows_extra_writes: spec.model.is_none(),
                 is_rehearsed: !spec.is_unrehearsed && !awaits_first_write(plan),
                 sends_numbers: sends_numbers(spec),
                 has_users: bound.has_users || records_iterations || needs_users,
@@ -197,13 +194,6 @@ impl BoundLoad {
             requests,
             lines,
             checks,
-            register: match &spec.register {
-                None => None,
-                Some(register) => {
-                    let bound = bind_register(register, &scope);
-                    Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
-                }
-            },
             read_backs,
             capture,
             secret_columns,
@@ -273,19 +263,6 @@ fn requests_need_users(
         || is_closed_loop_on_cluster
         || matches!(load.pattern, Pattern::Users { .. })
         || reads_clock(templates, service)
-}
-
-fn bind_register(register: &Register, scope: &Scope) -> Result<BoundRegister, ParseError> {
-    Ok(match register {
-        Register::Writes { key, value } => BoundRegister::Writes {
-            key: key.bind(scope, Within::Text)?,
-            value: value.bind(scope, Within::Text)?,
-        },
-        Register::Reads { key, value } => BoundRegister::Reads {
-            key: key.bind(scope, Within::Text)?,
-            value: value.bind(scope)?,
-        },
-    })
 }
 
 fn sends_numbers(spec: &RequestSpec) -> bool {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tally_config::{Experiment, Register, Scenario, Service};
+use tally_config::{Experiment, Scenario, Service};
 use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
 
 use super::{checks, tolerances};
@@ -48,7 +48,7 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
                     service.connection.deadline() + service.late_grace(model_spec, experiment.phases.drain),
                 ),
             }),
-            reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
+            reads_keys: false,
             read_backs: service
                 .checks_of(&load.name, true)
                 .map(|check| read_back_contract(check, service))

@@ -1,17 +1,15 @@
 //! Refuses experiments that a correct service could not pass, because their requests break what a checker assumes.
 //!
-//! For example, if two writes give a key the same value, a read cannot show which of them it saw. And if two writes go
-//! to the same item, reading back the first finds the value of the second, which looks like a lost write.
+//! For example, if two writes go to the same item, reading back the first finds the value of the second, which looks
+//! like a lost write.
 
 use std::collections::HashSet;
 
-use tally_config::{Experiment, Plan, Register, Service, ServiceCheck};
-use tally_history::RegisterOp;
+use tally_config::{Experiment, Plan, Service, ServiceCheck};
 use tally_request::{Name, Template};
 use tally_trial::TrialError;
 
 use super::{BoundLoads, RequestPosition};
-use crate::transcript;
 
 /// Checks the open loads. How many requests a closed load sends is not known in advance.
 pub(super) fn check(
@@ -20,8 +18,6 @@ pub(super) fn check(
     service: &Service,
     plan: &Plan,
 ) -> Result<(), TrialError> {
-    let has_reads = loads.loads.iter().any(|load| load.value_extractor().is_some());
-    let mut written = HashSet::new();
     for (load, (spec, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
         let name = &experiment.loads[usize::from(load)].name;
         for check in service.checks_of(name, true) {
@@ -35,25 +31,6 @@ pub(super) fn check(
         // varies, a repetition turns up within one round of the table.
         let positions =
             || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
-        if has_reads
-            && let Some(Register::Writes { key, value }) = &spec.register
-            && !is_unique_per_request([key, value])
-        {
-            let mut writes = positions().filter_map(|position| match loads.register_op(position)? {
-                RegisterOp::Write { key, value } => Some((key, value)),
-                RegisterOp::Read { .. } => None,
-            });
-            // `replace` returns the earlier entry if the set already had this write.
-            if let Some((key, value)) = writes.find_map(|write| written.replace(write)) {
-                let (key, value) = (transcript::excerpt(&key), transcript::excerpt(&value));
-                return Err(TrialError::input(
-                    format!(
-                        "`writes` of the load `{name}` gives the key `{key}` the value `{value}` more than once"
-                    ),
-                    "a read must show which write it saw: write a unique value, such as `{{ id }}`",
-                ));
-            }
-        }
 
         for (check, bound) in service.checks_of(name, true).zip(&loads.load(load).read_backs) {
             let may_repeat_request = check
@@ -79,7 +56,7 @@ pub(super) fn check(
                         "the check `{}` sends `{request}` for several writes, and wants another value for each",
                         check.name
                     ),
-                    "a later write replaces an earlier one: give each write an item of its own with `{{ id }}`, or use `reads` and `writes`",
+                    "a later write replaces an earlier one: give each write an item of its own with `{{ id }}`, or use `model = \"register\"`",
                 ));
             }
         }

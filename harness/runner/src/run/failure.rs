@@ -74,13 +74,17 @@ mod tests {
     use tally_history::{HistoryError, RequestRecord, TrialWriter};
 
     use super::*;
-    use crate::run::fixtures::{SERVICE, experiment, request, wrong};
+    use crate::run::fixtures::{SERVICE, experiment, request, write_wrong};
 
     /// The failure of a trial that recorded one request and was `broken` before the second.
     fn after(record: RequestRecord, broken: &TrialError) -> Failure {
+        after_writing(|trial| trial.request(record).unwrap(), broken)
+    }
+
+    fn after_writing(write: impl FnOnce(&mut TrialWriter), broken: &TrialError) -> Failure {
         let root = tempfile::tempdir().unwrap();
         let mut trial = TrialWriter::create(root.path()).unwrap();
-        trial.request(record).unwrap();
+        write(&mut trial);
         trial.finish().unwrap();
         with_record(broken, root.path(), &experiment("0s", SERVICE).1)
     }
@@ -112,7 +116,7 @@ mod tests {
     /// A wrong response is reported although the trial did not finish; the response that is missing does not count.
     #[test]
     fn a_wrong_response_in_what_was_recorded_is_unsafe() {
-        let (exit, text) = after(wrong(request(0, 0, 1, 2)), &full());
+        let (exit, text) = after_writing(|trial| write_wrong(trial, request(0, 0, 1, 2)), &full());
         assert_eq!(exit, Exit::Unsafe);
         assert!(
             text.contains("could not be recorded") && text.contains("wrong 1"),

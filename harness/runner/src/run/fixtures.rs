@@ -1,7 +1,10 @@
 //! Experiments and requests for the tests of judging.
 
 use tally_config::{Experiment, Plan};
-use tally_history::{Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing};
+use tally_history::{
+    Completion, Contract, Found, LoadContract, Op, Outcome, ReadBack, ReadBackContract, RequestRecord,
+    Timing, TrialWriter,
+};
 
 /// A program with one load and a read-back check, so that expectations may name `lost` and `wrong`.
 pub(super) const SERVICE: &str = r#"
@@ -45,9 +48,26 @@ pub(super) fn request(id: u64, intended: u64, lag: u64, latency: u64) -> Request
     }
 }
 
-/// Makes the request a read that returned a value which nobody wrote.
-pub(super) fn wrong(mut record: RequestRecord) -> RequestRecord {
-    record.op.register = Some(RegisterOp::Read { key: "k".into() });
-    record.done.observed = Some(Observed::Value("unwritten".into()));
-    record
+/// Records the request as a write whose read-back found another value.
+pub(super) fn write_wrong(trial: &mut TrialWriter, mut record: RequestRecord) {
+    let load = LoadContract {
+        name: "a".to_owned(),
+        read_backs: vec![ReadBackContract::default()],
+        ..LoadContract::default()
+    };
+    let contract = Contract {
+        loads: vec![load],
+        ..Contract::default()
+    };
+    trial.contract(&contract).unwrap();
+    let read = ReadBack {
+        n: record.op.id,
+        at: record.done.timing.done.unwrap(),
+        found: Found::Changed,
+        ..ReadBack::default()
+    };
+    record.op = Op::new(record.op.id, 0, "PUT /", record.op.intended);
+    record.done.needs_read_back = true;
+    trial.request(record).unwrap();
+    trial.read_back(read).unwrap();
 }

@@ -35,10 +35,9 @@ fn seeds(default: Range<u64>) -> Range<u64> {
     from.parse().unwrap()..to.parse().unwrap()
 }
 
-/// An experiment that writes unique items and reads them back, or one that reads and writes a key.
+/// An experiment that writes unique items and reads them back.
 #[derive(Clone, Debug)]
 struct Design {
-    is_register: bool,
     check: Option<&'static str>,
     read_back: &'static str,
     counts: bool,
@@ -57,22 +56,15 @@ impl Design {
              [[load]]\nname = 'write'\npattern = 'constant'\nrate = '15/s'\nbody = '{{{{ n }}}}'\n",
             self.attempts
         );
-        if self.is_register {
-            text += "request = 'PUT /key'\nwrites = { key = 'key', value = '{{ n }}' }\n\
-                     [[load]]\nname = 'read'\npattern = 'constant'\nrate = '23/s'\nrequest = 'GET /key'\n\
-                     reads = { key = 'key', value = \"json('$.value')\" }\n\
-                     [[expect]]\nthat = 'wrong == 0 && conflicting == 0'\n";
-        } else {
-            text += &format!(
-                "request = 'PUT /items/{{{{ n }}}}'\n[[check]]\nname = 'kept'\nwhen = 'after'\n\
+        text += &format!(
+            "request = 'PUT /items/{{{{ n }}}}'\n[[check]]\nname = 'kept'\nwhen = 'after'\n\
                  request = 'GET /items/{{{{ n }}}}'\nthat = \"{}\"\nread_your_writes = {}\n",
-                self.read_back, self.read_your_writes
-            );
-            if self.counts {
-                text += "count = \"json('$.copies')\"\n";
-            }
-            text += "[[expect]]\nthat = 'lost == 0 && wrong == 0'\n";
+            self.read_back, self.read_your_writes
+        );
+        if self.counts {
+            text += "count = \"json('$.copies')\"\n";
         }
+        text += "[[expect]]\nthat = 'lost == 0 && wrong == 0'\n";
         if let Some(check) = self.check {
             text += &format!("[[check]]\nname = 'fine'\nload = 'write'\nthat = \"{check}\"\n");
         }
@@ -100,7 +92,7 @@ fn designs() -> impl Strategy<Value = Design> {
         "status == 200",
         "duration < 1s",
     ];
-    let flags = (any::<[bool; 3]>(), prop::bool::weighted(0.2));
+    let flags = (any::<[bool; 2]>(), prop::bool::weighted(0.2));
     let success = prop::option::of(select(vec![50, 80, 100]));
     (
         flags,
@@ -110,24 +102,21 @@ fn designs() -> impl Strategy<Value = Design> {
         success,
     )
         .prop_map(
-            |(([is_register, counts, has_fault], read_your_writes), check, read_back, attempts, success)| {
-                Design {
-                    is_register,
-                    check,
-                    read_back,
-                    counts,
-                    read_your_writes,
-                    attempts,
-                    has_fault,
-                    success,
-                }
+            |(([counts, has_fault], read_your_writes), check, read_back, attempts, success)| Design {
+                check,
+                read_back,
+                counts,
+                read_your_writes,
+                attempts,
+                has_fault,
+                success,
             },
         )
 }
 
 fn behaviours() -> impl Strategy<Value = Behaviour> {
-    use Defect::{Corrupts, Duplicates, Loses, StaleReads};
-    let defect = prop::option::of(select(vec![Loses, Duplicates, Corrupts, StaleReads]));
+    use Defect::{Corrupts, Duplicates, Loses};
+    let defect = prop::option::of(select(vec![Loses, Duplicates, Corrupts]));
     let statuses = vec![301, 302, 307, 400, 401, 408, 409, 429, 500, 502, 503];
     let encoding = select(vec![
         Encoding::Plain,
@@ -147,25 +136,22 @@ fn behaviours() -> impl Strategy<Value = Behaviour> {
     (
         any::<u64>(),
         defect,
-        any::<[bool; 2]>(),
+        any::<bool>(),
         shares,
         select(statuses),
         encoding,
         obstacle,
     )
         .prop_map(
-            |(seed, defect, [is_eventual, has_old_data], (errors, drops), status, encoding, obstacle)| {
-                Behaviour {
-                    seed,
-                    defect,
-                    is_eventual,
-                    has_old_data,
-                    errors,
-                    status,
-                    drops,
-                    encoding,
-                    obstacle,
-                }
+            |(seed, defect, is_eventual, (errors, drops), status, encoding, obstacle)| Behaviour {
+                seed,
+                defect,
+                is_eventual,
+                errors,
+                status,
+                drops,
+                encoding,
+                obstacle,
             },
         )
 }
@@ -197,16 +183,11 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
 fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
     let down = design.has_fault.then_some(1_000_000_000..1_300_000_000);
     let store = Store::new(behaviour, design.attempts, down);
-    let initial = if behaviour.has_old_data {
-        InitialState::Unknown
-    } else {
-        InitialState::Empty
-    };
     let judgement = trial(
         checkers,
         tally_faults::format(),
         &design.text(),
-        initial,
+        InitialState::Empty,
         &store,
         |_, plan, &Reader { loads, recorder, .. }| {
             let position = |n: u64| RequestPosition {
@@ -306,7 +287,6 @@ fn trial(
 /// Whether the experiment's checks can show what the store did wrong.
 fn is_observable(design: &Design, truth: &Truth) -> bool {
     truth.lost > 0
-        || truth.stale_reads > 0
         || (truth.duplicated > 0 && design.counts)
         || (truth.corrupted > 0 && design.read_back.contains("$.value"))
 }
@@ -318,8 +298,8 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     let check = &judgement.check;
     let context = format!("{exit:?} for {truth:?}: {:?}\n{check:?}", judgement.warnings);
 
-    let is_readable = behaviour.encoding != Encoding::Unknown
-        && (design.is_register || matches!(behaviour.obstacle, None | Some(Obstacle::Busy)));
+    let is_readable =
+        behaviour.encoding != Encoding::Unknown && matches!(behaviour.obstacle, None | Some(Obstacle::Busy));
     if is_observable(design, &truth) {
         prop_assert_ne!(exit, Exit::Pass, "{}", context);
         prop_assert!(exit == Exit::Unsafe || !is_readable, "{}", context);
@@ -334,14 +314,13 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     // The default leaves out the fault and the time after it, so with one, only some errors count against it.
     let percent = design.success.or((!design.has_fault).then_some(99));
     let missed_rate = percent.is_some_and(|percent| successes * 100 < percent * truth.requests);
-    // With two loads, each is held to the rate.
-    let may_miss_default = (percent.is_none() || design.is_register) && successes < truth.requests;
+    let may_miss_default = percent.is_none() && successes < truth.requests;
     // A redirect is no error status, so all checks apply to it; to an error, only those about the status do.
     let failed_check = truth.errors > 0
         && design
             .check
             .is_some_and(|check| is_redirect || check.contains("status"));
-    let was_late = design.read_your_writes && behaviour.is_eventual && !design.is_register;
+    let was_late = design.read_your_writes && behaviour.is_eventual;
 
     if exit == Exit::Fail {
         prop_assert!(
@@ -355,11 +334,6 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     }
 
     let is_flawless = behaviour.defect.is_none() && behaviour.errors < 1.0 && is_readable;
-    // The load may overwrite the only key before it reads it after the fault.
-    let is_untested = design.is_register
-        && design.has_fault
-        && exit == Exit::Inconclusive
-        && check.doubts().any(|doubt| doubt.cause.contains("across `crash`"));
     // The 0.7 s after the fault may be too short to tell frequent routine errors from an outage.
     let is_too_short = behaviour.errors + behaviour.drops > 0.0
         && design.has_fault
@@ -369,14 +343,7 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
             .iter()
             .any(|result| result.checker == "availability");
     let has_missed_default = may_miss_default && exit == Exit::Fail;
-    if is_flawless
-        && !has_missed_default
-        && !is_too_short
-        && !is_untested
-        && !missed_rate
-        && !failed_check
-        && !was_late
-    {
+    if is_flawless && !has_missed_default && !is_too_short && !missed_rate && !failed_check && !was_late {
         prop_assert_eq!(exit, Exit::Pass, "{}", context);
     }
 

@@ -56,7 +56,7 @@ pub(crate) fn read(
     let content = load_keys.content;
     let help = "a scenario has `steps`, each with `request`, `capture.NAME` and `effect`";
     load.no_effect(
-        &["requests", "targets", "reads", "writes", "capture"],
+        &["requests", "targets", "capture"],
         "in a scenario",
         help,
         diagnostics,

@@ -53,7 +53,6 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("users = 1\nsteps = [{ request = '/', effect = 'write' }]\nAFTER request = '/shared'", "F0462", "'/shared'"),
     ("users = 1\nsteps = [{ request = '/', effect = 'write' }, { request = '/', set.a = '1' }]\nAFTER request = '/{{ a }}'", "F0461", "a"),
     ("users = 1\nrequest = 'PUT /{{ uuid }}'\nAFTER request = '/{{ uuid }}'", "F0462", "'/{{ uuid }}'"),
-    ("users = 1\nrequest = '/'\nwrites = { key = 'k', value = '{{ uuid }}' }", "F0460", "{ key = 'k', value = '{{ uuid }}' }"),
     ("users = 1\nsteps = [{ request = '/' }]\n[[check]]\nname = 'c'\nthat = 'body'\nload = 'shop.read'", "F0507", "'shop.read'"),
     ("users = 1\nrequest = '/{{ random(9, 1) }}'", "F0460", "random(9, 1)"),
     ("users = 1\nrequest = '/'\nmultipart = [{ name = 'a' }]", "F0202", "{ name = 'a' }"),

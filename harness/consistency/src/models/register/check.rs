@@ -5,7 +5,7 @@ use rustc_hash::FxHashSet;
 
 use super::search::{Call, Decision, Limit, Solver};
 use super::states::Effect;
-use super::{declared, explain, search, unique};
+use super::{explain, search, unique};
 use crate::budget::Budget;
 use crate::history::{Action, History, Outcome};
 use crate::report::{Anomaly, Report};
@@ -20,7 +20,6 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         budget,
     };
     let keys = history.by_key();
-    let mut bad_reads = Vec::new();
     let mut is_tested = false;
     let mut hard_keys = Vec::new();
     let mut undecided = Vec::new();
@@ -38,8 +37,8 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             .collect();
         is_tested |= has_read_after_write(&calls);
 
-        if history.declared.is_some() || has_unique_values(history, &calls) {
-            check_unique(history, calls, &mut bad_reads, report);
+        if has_unique_values(history, &calls) {
+            check_unique(history, calls, report);
             continue;
         }
         match solver.decide(&calls, search::short_step_limit(calls.len())) {
@@ -51,7 +50,6 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
-    declared::report_violations(history, bad_reads, report);
 
     for calls in hard_keys {
         match solver.decide(&calls, u64::MAX) {
@@ -75,12 +73,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         );
     }
 
-    if !is_tested && history.declared.is_some() {
-        report.cannot_tell(
-            UNTESTED.to_owned(),
-            "check the causes of the failures, and let `reads` and `writes` use the same keys",
-        );
-    } else if !is_tested {
+    if !is_tested {
         report.note_untested(UNTESTED);
     }
 }
@@ -130,35 +123,8 @@ fn has_unique_values(history: &History, calls: &[Call]) -> bool {
     })
 }
 
-/// Merges the attempts of each retried write into one call, which may have taken effect several times. Returns the
-/// history indices of these calls.
-fn merge_retries(history: &History, calls: &mut Vec<Call>) -> FxHashSet<usize> {
-    let id_of = |call: &Call| history.operations[call.index].id;
-    let mut repeated = FxHashSet::default();
-    calls.sort_by_key(|call| (id_of(call), call.end));
-    calls.dedup_by(|later, first| {
-        let is_retry = id_of(later) == id_of(first);
-        if is_retry {
-            repeated.insert(first.index);
-        }
-        is_retry
-    });
-    repeated
-}
-
-/// Checks a key whose written values are unique, which needs no search. If the experiment chose the values (see
-/// [`History::declare`]), violations go to `bad_reads` instead of `report`.
-fn check_unique(
-    history: &History,
-    mut calls: Vec<Call>,
-    bad_reads: &mut Vec<unique::Violation>,
-    report: &mut Report,
-) {
-    let repeated = if history.declared.is_some() {
-        merge_retries(history, &mut calls)
-    } else {
-        FxHashSet::default()
-    };
+/// Checks a key whose written values are unique, which needs no search.
+fn check_unique(history: &History, mut calls: Vec<Call>, report: &mut Report) {
     calls.sort_by_key(|call| call.end);
     // The initial value stands for an absent key, which has no mark.
     let mark = |value: Symbol| (value != history.initial).then(|| u128::from(value.0).to_le_bytes());
@@ -171,26 +137,13 @@ fn check_unique(
             .and_then(mark),
         kind: if call.effect.is_read_only() {
             unique::Kind::Read
-        } else if repeated.contains(&call.index) {
-            unique::Kind::Repeated
         } else {
             unique::Kind::Write
         },
         start: call.start,
         end: call.end,
     });
-    let checked = unique::check_key(
-        &accesses.collect::<Vec<_>>(),
-        history.declared.unwrap_or_default(),
-    );
-    if let Some((at, problem)) = checked.problem {
-        declared::report_doubt(history, calls[at as usize].index, problem, report);
-    }
-    for violation in checked.violations {
-        if history.declared.is_some() {
-            bad_reads.push(declared::with_history_indices(violation, &calls));
-            continue;
-        }
+    for violation in unique::check_key(&accesses.collect::<Vec<_>>()) {
         report.add(Anomaly::Nonlinearizable, || {
             // `describe` blames the last read. For an early read, it finds the write by itself.
             let others = violation

@@ -10,8 +10,6 @@
 
 use std::collections::HashMap;
 
-use crate::history::InitialState;
-
 /// Stands for a value; equal values have equal marks.
 pub(super) type Mark = [u8; 16];
 
@@ -25,8 +23,6 @@ pub(super) enum Kind {
     Read,
     /// A write.
     Write,
-    /// A write that may have taken effect more than once, because it was retried.
-    Repeated,
 }
 
 /// A read that returned a result, or a write that may have taken effect.
@@ -53,10 +49,7 @@ pub(super) enum Anomaly {
     /// It ended before the write of its value began.
     Early,
     /// Its value had been replaced.
-    Stale {
-        /// The operation that wrote or read the replacement.
-        newer: u64,
-    },
+    Stale,
 }
 
 /// A read that no order explains.
@@ -70,33 +63,11 @@ pub(super) struct Violation {
     pub(super) ops: Vec<u64>,
 }
 
-/// A broken precondition: the history may hide violations, but the ones found are real.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Problem {
-    /// A value was written twice, or was there before it was written.
-    RepeatedValue,
-    /// A service that was presumed empty had a value before the first write.
-    NotEmpty,
-}
-
-/// The result for one key.
-#[derive(Debug, Default)]
-pub(super) struct Checked {
-    /// In the order in which the reads ended.
-    pub(super) violations: Vec<Violation>,
-    /// The first broken precondition, with the id of an operation that shows it.
-    pub(super) problem: Option<(u64, Problem)>,
-    /// Some read began after a write had been acknowledged.
-    pub(super) is_tested: bool,
-}
-
 /// How a value came into the register.
 #[derive(Clone, Copy, Debug)]
 struct Source {
-    /// Its earliest write; none for the initial value.
+    /// Its write; none for the initial value.
     write: Option<Access>,
-    /// The value may have been stored more than once, so its reads need not be adjacent.
-    is_ambiguous: bool,
     /// The index of its group, once it has one.
     group: Option<usize>,
 }
@@ -188,66 +159,27 @@ impl Groups {
     }
 }
 
-/// The source of every value that the register may hold, and the first broken precondition.
-fn sources(
-    accesses: &[Access],
-    initial: InitialState,
-) -> (HashMap<Option<Mark>, Source>, Option<(u64, Problem)>) {
-    let (mut sources, mut problem) = (HashMap::<_, Source>::new(), None);
-    let writes = || accesses.iter().filter(|access| access.kind != Kind::Read);
-    for write in writes() {
-        let source = sources.entry(write.value).or_insert(Source {
-            write: Some(*write),
-            is_ambiguous: write.kind == Kind::Repeated,
-            group: None,
-        });
-        if source.write != Some(*write) {
-            problem = problem.or(Some((write.id, Problem::RepeatedValue)));
-            source.is_ambiguous = true;
-            source.write = source
-                .write
-                .filter(|other| other.start <= write.start)
-                .or(Some(*write));
-        }
-    }
-
-    // The initial value is what the first read returns that no write explains, unless a write had been acknowledged before.
-    let first_acknowledged = writes().map(|write| write.end).min().unwrap_or(i64::MAX);
-    let is_unexplained = |read: &&Access| {
-        let write = sources.get(&read.value).and_then(|source| source.write);
-        read.kind == Kind::Read
-            && read.start <= first_acknowledged
-            && write.is_none_or(|write| read.end < write.start)
+/// The source of every value that the register may hold.
+fn sources(accesses: &[Access]) -> HashMap<Option<Mark>, Source> {
+    let initial = Source {
+        write: None,
+        group: Some(INITIAL_GROUP),
     };
-    let initial_read = accesses.iter().find(is_unexplained);
-    let initial_read = initial_read.filter(|read| initial != InitialState::Empty && read.value.is_some());
-    if let Some(read) = initial_read
-        && initial == InitialState::PresumedEmpty
-    {
-        problem = problem.or(Some((read.id, Problem::NotEmpty)));
-    }
-
-    let source = sources
-        .entry(initial_read.and_then(|read| read.value))
-        .or_insert(Source {
-            write: None,
-            is_ambiguous: false,
-            group: Some(INITIAL_GROUP),
-        });
-    if let Some(write) = source.write.take() {
-        problem = problem.or(Some((write.id, Problem::RepeatedValue)));
-        source.is_ambiguous = true;
-    }
-    (sources, problem)
+    let writes = accesses.iter().filter(|access| access.kind == Kind::Write);
+    let written = writes.map(|write| {
+        let source = Source {
+            write: Some(*write),
+            group: None,
+        };
+        (write.value, source)
+    });
+    written.chain([(None, initial)]).collect()
 }
 
-/// Checks the accesses of one key, which are in the order of their ends.
-pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
-    let (mut sources, problem) = sources(accesses, initial);
-    let mut checked = Checked {
-        problem,
-        ..Checked::default()
-    };
+/// Checks the accesses of one key that starts absent. They are in the order of their ends, and so are the violations.
+pub(super) fn check_key(accesses: &[Access]) -> Vec<Violation> {
+    let mut sources = sources(accesses);
+    let mut violations = Vec::new();
 
     let mut groups = Groups::with_capacity(accesses.len() + 1);
     groups.push(Group {
@@ -256,34 +188,20 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
         write: None,
     });
 
-    let mut first_acknowledged = i64::MAX;
     for access in accesses.iter().take_while(|access| access.end < i64::MAX) {
         let mut blame = |anomaly, others: &[Option<u64>]| {
             let mut ops: Vec<u64> = others.iter().flatten().copied().chain([access.id]).collect();
             ops.sort_unstable();
             ops.dedup();
-            checked.violations.push(Violation {
+            violations.push(Violation {
                 read: access.id,
                 anomaly,
                 ops,
             });
         };
 
-        if access.kind == Kind::Read {
-            checked.is_tested |= first_acknowledged < access.start;
-        } else {
-            first_acknowledged = first_acknowledged.min(access.end);
-        }
-
         let Some(source) = sources.get_mut(&access.value) else {
-            // The key has vanished, or has a value out of nowhere.
-            match groups.between(INITIAL_GROUP, access.start) {
-                Some(Group {
-                    first_end: Endpoint { op: Some(newer), .. },
-                    ..
-                }) if access.value.is_none() => blame(Anomaly::Stale { newer }, &[Some(newer)]),
-                _ => blame(Anomaly::Unwritten, &[]),
-            }
+            blame(Anomaly::Unwritten, &[]);
             continue;
         };
         let write = source.write.map(|write| write.id);
@@ -295,14 +213,6 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
         let own_end = Endpoint::new(access.end, access.id);
         let own_start = Endpoint::new(access.start, access.id);
         match source.group {
-            // Each operation on an ambiguous value is a group of its own: it shows only that the value was there at some moment.
-            _ if source.is_ambiguous => {
-                groups.push(Group {
-                    first_end: own_end,
-                    last_start: own_start,
-                    write: None,
-                });
-            }
             None => {
                 let write_start = source
                     .write
@@ -318,7 +228,6 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             Some(index) => match groups.between(index, access.start) {
                 None => groups.set_last_start(index, own_start),
                 Some(other) => {
-                    let newer = other.first_end.op.unwrap_or(access.id);
                     let own = groups.all[index];
                     let ops = [
                         own.write,
@@ -327,12 +236,12 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
                         other.first_end.op,
                         other.last_start.op,
                     ];
-                    blame(Anomaly::Stale { newer }, &ops);
+                    blame(Anomaly::Stale, &ops);
                 }
             },
         }
     }
-    checked
+    violations
 }
 
 #[cfg(test)]
@@ -361,14 +270,14 @@ mod tests {
         access(id, Kind::Read, value, start, end)
     }
 
-    fn check(accesses: &[Access], initial: InitialState) -> Checked {
+    fn check(accesses: &[Access]) -> Vec<Violation> {
         let mut accesses = accesses.to_vec();
         accesses.sort_by_key(|access| (access.end, access.id));
-        check_key(&accesses, initial)
+        check_key(&accesses)
     }
 
-    fn anomalies(accesses: &[Access], initial: InitialState) -> Vec<(u64, Anomaly)> {
-        let violations = check(accesses, initial).violations.into_iter();
+    fn anomalies(accesses: &[Access]) -> Vec<(u64, Anomaly)> {
+        let violations = check(accesses).into_iter();
         violations.map(|one| (one.read, one.anomaly)).collect()
     }
 
@@ -386,21 +295,20 @@ mod tests {
 
     #[test]
     fn stale_reads_lost_writes_and_inventions_are_found() {
-        let found = |accesses: &[Access]| anomalies(accesses, InitialState::Empty);
         let (first, second) = (write(1, 1, 1, 2), write(2, 2, 3, 4));
-        assert_eq!(found(&[first, second, read(3, 2, 5, 6)]), []);
+        assert_eq!(anomalies(&[first, second, read(3, 2, 5, 6)]), []);
         assert_eq!(
-            found(&[first, second, read(3, 1, 5, 6)]),
-            [(3, Anomaly::Stale { newer: 2 })]
+            anomalies(&[first, second, read(3, 1, 5, 6)]),
+            [(3, Anomaly::Stale)]
         );
-        assert_eq!(
-            found(&[first, read(3, 0, 5, 6)]),
-            [(3, Anomaly::Stale { newer: 1 })]
-        );
-        assert_eq!(found(&[first, read(3, 9, 5, 6)]), [(3, Anomaly::Unwritten)]);
-        assert_eq!(found(&[read(3, 2, 1, 2), second]), [(3, Anomaly::Early)]);
+        assert_eq!(anomalies(&[first, read(3, 0, 5, 6)]), [(3, Anomaly::Stale)]);
+        assert_eq!(anomalies(&[first, read(3, 9, 5, 6)]), [(3, Anomaly::Unwritten)]);
+        assert_eq!(anomalies(&[read(3, 2, 1, 2), second]), [(3, Anomaly::Early)]);
         let unknown = write(4, 4, 5, UNKNOWN);
-        assert_eq!(found(&[first, unknown, read(5, 1, 6, 7), read(6, 4, 8, 9)]), []);
+        assert_eq!(
+            anomalies(&[first, unknown, read(5, 1, 6, 7), read(6, 4, 8, 9)]),
+            []
+        );
     }
 
     #[test]
@@ -414,7 +322,7 @@ mod tests {
         };
         let mut accesses: Vec<Access> = (1..=20).flat_map(pair).collect();
         accesses.push(read(999, 5, 184, 185));
-        let violations = check(&accesses, InitialState::Empty).violations;
+        let violations = check(&accesses);
         assert_eq!(violations.len(), 1);
         assert_eq!(
             (violations[0].read, &violations[0].ops[..]),
@@ -422,55 +330,16 @@ mod tests {
         );
     }
 
-    #[test]
-    fn a_running_store_may_hold_one_value_per_key_before_the_first_write() {
-        let left = [read(1, 9, 1, 2), write(2, 1, 3, 4), read(3, 1, 5, 6)];
-        assert_eq!(anomalies(&left, InitialState::Empty), [(1, Anomaly::Unwritten)]);
-        let unknown = check(&left, InitialState::Unknown);
-        assert!(unknown.violations.is_empty() && unknown.problem.is_none() && unknown.is_tested);
-        assert_eq!(
-            check(&left, InitialState::PresumedEmpty).problem,
-            Some((1, Problem::NotEmpty))
-        );
-        let returns = [left[0], left[1], read(3, 9, 5, 6)];
-        assert_eq!(
-            anomalies(&returns, InitialState::Unknown),
-            [(3, Anomaly::Stale { newer: 2 })]
-        );
-        let two = [left[0], read(4, 8, 1, 3)];
-        assert_eq!(anomalies(&two, InitialState::Unknown), [(4, Anomaly::Unwritten)]);
-    }
-
-    #[test]
-    fn a_retried_write_may_take_effect_twice() {
-        let history = |kind| {
-            [
-                access(1, kind, 1, 1, 2),
-                write(2, 2, 3, 4),
-                read(3, 1, 5, 6),
-                read(4, 2, 7, 8),
-            ]
-        };
-        let retried = check(&history(Kind::Repeated), InitialState::Empty);
-        // Once the retry has landed, the second value is gone.
-        assert_eq!(
-            retried.violations.iter().map(|one| one.read).collect::<Vec<_>>(),
-            [4]
-        );
-        assert_eq!(retried.problem, None);
-        assert_eq!(anomalies(&history(Kind::Write), InitialState::Empty)[0].0, 3);
-    }
-
-    fn history(drawn: Vec<(bool, u8, i64, i64, bool)>, is_unique: bool) -> Vec<Access> {
+    fn history(drawn: Vec<(bool, u8, i64, i64, bool)>) -> Vec<Access> {
         let one =
             |(index, (is_write, value, start, length, is_lost)): (usize, (bool, u8, i64, i64, bool))| {
                 // No two times are equal, so that no order depends on a tie.
                 let (id, offset) = (index as u64, index as i64);
                 let (start, end) = (start * 16 + offset, (start + length) * 16 + 8 + offset);
-                match (is_write, is_unique) {
-                    (false, _) => read(id, value, start, end),
-                    (true, true) => write(id, index as u8 + 1, start, if is_lost { UNKNOWN } else { end }),
-                    (true, false) => write(id, value.max(1), start, if is_lost { UNKNOWN } else { end }),
+                if is_write {
+                    write(id, index as u8 + 1, start, if is_lost { UNKNOWN } else { end })
+                } else {
+                    read(id, value, start, end)
                 }
             };
         drawn.into_iter().enumerate().map(one).collect()
@@ -494,8 +363,8 @@ mod tests {
         /// history is linearizable.
         #[test]
         fn histories_are_judged_as_by_trying_every_order(drawn in drawn()) {
-            let accesses = history(drawn, true);
-            let violations = check(&accesses, InitialState::Empty).violations;
+            let accesses = history(drawn);
+            let violations = check(&accesses);
             prop_assert_eq!(violations.is_empty(), is_possible(&accesses, None));
             for violation in &violations {
                 let cited: Vec<_> = accesses.iter().filter(|one| violation.ops.contains(&one.id)).copied().collect();
@@ -504,32 +373,6 @@ mod tests {
             let is_innocent = |one: &&Access| violations.iter().all(|violation| violation.read != one.id);
             let rest: Vec<_> = accesses.iter().filter(is_innocent).copied().collect();
             prop_assert!(is_possible(&rest, None));
-        }
-
-        /// If values repeat, a violation is still real, and a history that hides one is never called clean.
-        #[test]
-        fn repeated_values_never_blame_a_correct_history(drawn in drawn()) {
-            let accesses = history(drawn, false);
-            let checked = check(&accesses, InitialState::Empty);
-            if is_possible(&accesses, None) {
-                prop_assert_eq!(checked.violations, []);
-            } else {
-                prop_assert!(!checked.violations.is_empty() || checked.problem.is_some());
-            }
-        }
-
-        /// With an unknown initial value that the trial does not write again, the verdict is that of trying every such value.
-        #[test]
-        fn an_unknown_initial_value_may_be_any(drawn in drawn()) {
-            let accesses = history(drawn, true);
-            let is_written = |value: &Option<Mark>| accesses.iter().any(|one| one.kind != Kind::Read && one.value == *value);
-            let mut foreign = (0..4).map(|value| read(0, value, 0, 0).value).filter(|value| !is_written(value));
-            let checked = check(&accesses, InitialState::Unknown);
-            if foreign.any(|value| is_possible(&accesses, value)) {
-                prop_assert_eq!(checked.violations, []);
-            } else {
-                prop_assert!(!checked.violations.is_empty() || checked.problem.is_some());
-            }
         }
     }
 }

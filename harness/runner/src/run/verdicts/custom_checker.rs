@@ -44,7 +44,6 @@ fn with(checker: NewChecker) -> (Judgement, Validity, String) {
     let mut registry = Registry::default();
     registry.add_checker(checker);
     let design = Design {
-        is_register: false,
         check: None,
         read_back: "status == 200",
         counts: false,
@@ -60,7 +59,6 @@ fn with(checker: NewChecker) -> (Judgement, Validity, String) {
         obstacle: None,
         seed: 1,
         is_eventual: false,
-        has_old_data: false,
         status: 500,
         drops: 0.0,
     };

@@ -1,4 +1,4 @@
-//! Each form of read-back, and the register, against each defect of a simulated store.
+//! Each form of read-back against each defect of a simulated store.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,7 +31,6 @@ enum Form {
     RedisStatus,
     Sql,
     Scenario,
-    Register,
 }
 
 /// How the simulated store behaves.
@@ -97,12 +96,6 @@ impl Form {
                 get,
                 "that = \"json('$.value') == v\"",
             ),
-            Self::Register => (
-                "",
-                "data = 'KEYS'\nrequest = 'PUT /case-{{ row.key }}'\nwrites = { key = '{{ row.key }}', value = '{{ n }}' }",
-                "",
-                "",
-            ),
         };
 
         let count = if matches!(self, Self::AnyNode | Self::AllNodes) {
@@ -116,16 +109,7 @@ impl Form {
              [[load]]\nname = 'write'\nrate = '{rate}/s'\n{write}\n"
         );
 
-        text += &if self == Self::Register {
-            format!(
-                "[[load]]\nname = 'read'\npattern = 'poisson'\nrate = '{}/s'\ndata = 'KEYS'\nrequest = 'GET /case-{{{{ row.key }}}}'\n\
-                 reads = {{ key = '{{{{ row.key }}}}', value = \"json('$.value')\" }}\n\
-                 [[check]]\nname = 'any'\nload = 'read'\nthat = 'status == 200 || status == 404'\n",
-                2 * rate
-            )
-        } else {
-            format!("[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '{read}'\n{that}\n")
-        };
+        text += &format!("[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '{read}'\n{that}\n");
 
         text + &if matches!(subject, Subject::Durable | Subject::Forgets | Subject::ReusesIds) {
             format!(
@@ -140,9 +124,8 @@ impl Form {
     /// Whether this form of check applies to a store that behaves like `subject`.
     fn shows(self, subject: Subject) -> bool {
         match subject {
-            Subject::Duplicates => matches!(self, Self::Count | Self::Register),
-            Subject::Reorders => matches!(self, Self::Scenario | Self::Register),
-            Subject::Eventual => self != Self::Register,
+            Subject::Duplicates => self == Self::Count,
+            Subject::Reorders => self == Self::Scenario,
             _ => true,
         }
     }
@@ -189,7 +172,7 @@ impl Store {
             .collect();
         match (self.subject, &values[..]) {
             // The first item is sound, so that the check is seen to work.
-            _ if key == 0 && self.form != Form::Register => values.last().copied(),
+            _ if key == 0 => values.last().copied(),
             (Subject::GrantsEverything, _) => Some(1 << 40),
             // Every second write is overtaken by the one before it, or by a second copy of that.
             (Subject::Reorders | Subject::Duplicates, [.., older, _]) if values.len().is_multiple_of(2) => {
@@ -334,11 +317,8 @@ fn verdict(format: &Format, text: &str, store: &Store) -> Exit {
 
 /// The verdict on each of `subjects` in every form, at every rate, with several seeds.
 fn matrix(subjects: &[Subject]) -> Vec<(Exit, Form, Subject, u64)> {
-    use Form::{AllNodes, AnyNode, Captured, Count, RedisStatus, Register, Scenario, Sql, Status, Value};
+    use Form::{AllNodes, AnyNode, Captured, Count, RedisStatus, Scenario, Sql, Status, Value};
     let format = tally_faults::format().clone().with_schemes(tally_load::schemes());
-    let directory = tempfile::tempdir().unwrap();
-    let keys = directory.path().join("keys.csv");
-    std::fs::write(&keys, "key\n0\n1\n2\n3\n4\n5\n6\n7\n").unwrap();
     let mut verdicts = Vec::new();
     for form in [
         Status,
@@ -350,14 +330,11 @@ fn matrix(subjects: &[Subject]) -> Vec<(Exit, Form, Subject, u64)> {
         RedisStatus,
         Sql,
         Scenario,
-        Register,
     ] {
         for &subject in subjects.iter().filter(|subject| form.shows(**subject)) {
             for (seed, (rate, millis)) in (1..).zip([(2, 10_000), (2, 10_000), (20, 1_000), (200, 400)]) {
                 let store = Store::new(form, subject, millis, seed);
-                let text = form
-                    .text(subject, rate, millis, seed)
-                    .replace("KEYS", keys.to_str().unwrap());
+                let text = form.text(subject, rate, millis, seed);
                 verdicts.push((verdict(&format, &text, &store), form, subject, rate));
             }
         }
@@ -419,23 +396,16 @@ fn a_read_back_that_is_the_same_for_every_write_proves_nothing() {
 #[test]
 fn a_misspelt_field_accuses_nobody_and_passes_nobody() {
     let format = tally_faults::format().clone().with_schemes(tally_load::schemes());
-    let directory = tempfile::tempdir().unwrap();
-    let keys = directory.path().join("keys.csv");
-    std::fs::write(&keys, "key\n0\n1\n").unwrap();
     for form in [
         Form::Value,
         Form::Captured,
         Form::AllNodes,
         Form::Sql,
         Form::Scenario,
-        Form::Register,
     ] {
         for field in ["$.valeu", "$.order.amount"] {
             for subject in [Subject::Correct, Subject::Durable, Subject::Forgets] {
-                let text = form
-                    .text(subject, 20, 1_000, 1)
-                    .replace("$.value", field)
-                    .replace("KEYS", keys.to_str().unwrap());
+                let text = form.text(subject, 20, 1_000, 1).replace("$.value", field);
                 assert_eq!(
                     verdict(&format, &text, &Store::new(form, subject, 1_000, 1)),
                     Exit::Inconclusive,

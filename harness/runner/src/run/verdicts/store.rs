@@ -16,13 +16,12 @@ const MILLISECOND: u64 = 1_000_000;
 /// How long an eventually consistent store hides a write; less than the drain phase.
 const DELAY: u64 = 1_500 * MILLISECOND;
 
-/// What a broken store does to some acknowledged writes, or to some reads.
+/// What a broken store does to some acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Defect {
     Loses,
     Duplicates,
     Corrupts,
-    StaleReads,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,8 +49,6 @@ pub(super) struct Behaviour {
     pub(super) defect: Option<Defect>,
     /// Items appear [`DELAY`] after they were written.
     pub(super) is_eventual: bool,
-    /// The key has a value before the first write.
-    pub(super) has_old_data: bool,
     /// The share of requests that get `status`. A write that gets a 5xx may take effect all the same.
     pub(super) errors: f64,
     pub(super) status: u16,
@@ -73,8 +70,6 @@ pub(super) struct Truth {
     pub(super) lost: u32,
     pub(super) duplicated: u32,
     pub(super) corrupted: u32,
-    /// Reads of a value that had certainly been replaced before they began.
-    pub(super) stale_reads: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,16 +83,15 @@ struct Item {
 #[derive(Debug)]
 struct SimulatedRequest {
     sent: Sent,
-    /// The value of a write.
-    value: Option<u64>,
-    is_item: bool,
-    /// The moments at which it takes effect; for a read, at which it looks.
+    /// The value that it writes.
+    value: u64,
+    /// The moments at which it takes effect.
     effects: Vec<u64>,
 }
 
 impl SimulatedRequest {
     fn is_acknowledged(&self) -> bool {
-        self.value.is_some() && self.sent.status == 201
+        self.sent.status == 201
     }
 }
 
@@ -148,9 +142,7 @@ impl Store {
     /// Decides the attempts, times and status of one request.
     fn simulate(&self, n: u64, due: u64, bytes: &[u8]) -> SimulatedRequest {
         let text = String::from_utf8_lossy(bytes);
-        let value = text
-            .starts_with("PUT")
-            .then(|| text.rsplit('\n').next().unwrap().parse().unwrap());
+        let value = text.rsplit('\n').next().unwrap().parse().unwrap();
         let (mut sent, mut effects, mut now) = (Sent::scheduled(n, due), Vec::new(), due);
         sent.sent_ns = Some(due);
         while sent.attempts < self.attempts && sent.status == 0 {
@@ -161,24 +153,18 @@ impl Store {
                     (sent.error.or(Some(SendError::Refused)), Some(Failure::Refused));
             } else if self.chance(self.behaviour.drops) {
                 (sent.error, sent.failure) = (Some(SendError::Unknown), Some(Failure::Reset));
-                effects.extend((value.is_some() && self.chance(0.5)).then(|| now + self.random_delay(400)));
+                effects.extend(self.chance(0.5).then(|| now + self.random_delay(400)));
             } else {
                 let is_error = self.chance(self.behaviour.errors);
-                let success = if value.is_some() { 201 } else { 200 };
                 (sent.error, sent.failure) = (None, None);
-                sent.status = if is_error { self.behaviour.status } else { success };
+                sent.status = if is_error { self.behaviour.status } else { 201 };
                 now += self.random_delay(40);
                 effects.extend((!is_error || (sent.status >= 500 && self.chance(0.5))).then_some(now));
             }
             now += self.random_delay(40);
         }
         (sent.first_byte_ns, sent.last_byte_ns) = (now, now);
-        SimulatedRequest {
-            sent,
-            value,
-            is_item: text.contains("/items/"),
-            effects,
-        }
+        SimulatedRequest { sent, value, effects }
     }
 
     /// Serves the load: each request with its due time.
@@ -188,20 +174,11 @@ impl Store {
             .map(|(n, (due, bytes))| self.simulate(n, *due, bytes));
         let all_simulated: Vec<SimulatedRequest> = all_simulated.collect();
         let exchange = |simulated: &SimulatedRequest| {
-            let (status, body) = match (simulated.sent.status, simulated.value) {
-                (200, _) => match self.read_key(simulated, &all_simulated) {
-                    Some(value) => (200, format!("{{\"value\": {value}}}")),
-                    None => (404, String::new()),
-                },
-                (201, _) => (201, "{}".to_owned()),
-                (status, _) => (status, "{}".to_owned()),
-            };
-            if let (Some(value), true) = (simulated.value, simulated.is_item) {
-                self.store_item(value, simulated);
-            }
+            let status = simulated.sent.status;
+            self.store_item(simulated);
             self.count(|truth| {
                 truth.requests += 1;
-                truth.successes += u32::from(matches!(status, 200 | 201));
+                truth.successes += u32::from(status == 201);
                 truth.errors += u32::from(status == self.behaviour.status);
                 truth.acknowledged += u32::from(simulated.is_acknowledged());
             });
@@ -211,7 +188,7 @@ impl Store {
                     status,
                     ..simulated.sent
                 },
-                response: (status > 0).then(|| self.response(status, &body)),
+                response: (status > 0).then(|| self.response(status, "{}")),
             }
         };
         let exchanges = all_simulated.iter().map(exchange).collect();
@@ -219,12 +196,12 @@ impl Store {
         exchanges
     }
 
-    fn store_item(&self, value: u64, simulated: &SimulatedRequest) {
+    fn store_item(&self, simulated: &SimulatedRequest) {
         let Some(at) = simulated.effects.iter().min() else {
             return;
         };
         let mut item = Item {
-            value,
+            value: simulated.value,
             copies: 1,
             visible_from: at + if self.behaviour.is_eventual { DELAY } else { 0 },
         };
@@ -242,31 +219,9 @@ impl Store {
                 item.value += 1_000;
                 self.count(|truth| truth.corrupted += 1);
             }
-            Some(Defect::StaleReads) | None => {}
+            None => {}
         }
-        self.items.borrow_mut().insert(value, item);
-    }
-
-    /// The value of the key when `read` looks; from a broken store sometimes one that had certainly been replaced.
-    fn read_key(&self, read: &SimulatedRequest, all: &[SimulatedRequest]) -> Option<u64> {
-        let acknowledged = |before: u64| {
-            let writes = all
-                .iter()
-                .filter(|one| one.is_acknowledged() && !one.sent.indeterminate);
-            writes.rev().find(move |one| one.sent.last_byte_ns < before)
-        };
-        let replaced =
-            acknowledged(read.sent.intended_ns).and_then(|newer| acknowledged(newer.sent.intended_ns));
-        if let (Some(Defect::StaleReads), Some(old)) = (self.behaviour.defect, replaced)
-            && self.chance(0.1)
-        {
-            self.count(|truth| truth.stale_reads += 1);
-            return old.value;
-        }
-        let writes = all.iter().filter(|one| one.value.is_some());
-        let effects = writes.flat_map(|one| one.effects.iter().map(|at| (*at, one.value)));
-        let latest = effects.filter(|(at, _)| *at < read.effects[0]).max();
-        latest.map_or(self.behaviour.has_old_data.then_some(9_999), |(_, value)| value)
+        self.items.borrow_mut().insert(simulated.value, item);
     }
 
     fn response(&self, status: u16, body: &str) -> Response {

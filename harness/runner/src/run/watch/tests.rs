@@ -3,7 +3,7 @@
 use tally_history::TrialWriter;
 
 use super::*;
-use crate::run::fixtures::{SERVICE, experiment, request, wrong};
+use crate::run::fixtures::{SERVICE, experiment, request, write_wrong};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -59,7 +59,7 @@ fn write_late(trial: &mut TrialWriter, due: std::ops::Range<u64>, slow: u64, lag
         } else {
             SECOND / 100
         };
-        trial.request(wrong(request(n, intended, lag, latency))).unwrap();
+        write_wrong(trial, request(n, intended, lag, latency));
     }
     trial.flush().unwrap();
 }

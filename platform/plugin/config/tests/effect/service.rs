@@ -42,13 +42,11 @@ name = "keys"
 pattern = "constant"
 rate = "4/s"
 request = "PUT /k"
-writes = { key = "k1", value = "v-{{ id }}" }
 [[load]]
 name = "reader"
 pattern = "closed"
 users = 1
 request = "GET /k3"
-reads = { key = "k3", value = "json('$.read')" }
 [[check]]
 name = "created"
 that = "status == 201"
@@ -165,12 +163,6 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("load.requests.body", "body = \"e\"", "body = \"f\""),
     ("load.requests.body_file", "body = \"e\"", "body_file = \"e\""),
     ("load.body_file", "body = \"b\"", "body_file = \"b\""),
-    ("load.writes", "writes = { key = \"k1\", value = \"v-{{ id }}\" }", ""),
-    ("load.writes.key", "\"k1\"", "\"k2\""),
-    ("load.writes.value", "v-{{ id }}", "w-{{ id }}"),
-    ("load.reads.key", "\"k3\"", "\"k4\""),
-    ("load.reads.value", "json('$.read')", "body"),
-    ("load.reads", "writes = { key = \"k1\", value = \"v-{{ id }}\" }", "reads = { key = \"k1\", value = \"body\" }"),
     ("load.capture", "request = \"PUT /k\"", "request = \"PUT /k\"\ncapture = \"json('$.id')\""),
     ("load.headers", "x-b = \"1\"", "x-b = \"2\""),
     ("load.body", "body = \"b\"", "body = \"d\""),
