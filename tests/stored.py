@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Opens what earlier releases stored:  tests/stored.py TALLY ARCHIVE...
 
-Runs must check as they did, render and compare. Certified answers must verify.
+Runs must render and compare, and check as they did or as inconclusive. Certified answers must verify.
 Platforms must start, and return their answers and functions. Needs `faketime`.
 """
 
@@ -30,10 +30,12 @@ def run(command, expected_code=0, env=None):
     return done.stdout.strip()
 
 
-def has_reads_of_keys(path):
-    """Whether a load of the run had `reads`, which Tally no longer checks."""
-    contracts = (json.loads(file.read_text()) for file in path.glob("trials/*/contract.json"))
-    return any(load.get("reads_keys") for contract in contracts for load in contract["loads"])
+def check_again(tally, path, stored_code):
+    """Today's rules may ask for evidence that an old run lacks. A violation must stay, unless its checker is gone."""
+    done = subprocess.run([tally, "check", path], capture_output=True, text=True, timeout=180, check=False)
+    may_be_undecided = stored_code == 0 or "no longer checks" in done.stdout
+    is_right = done.returncode == stored_code or (done.returncode == INCONCLUSIVE and may_be_undecided)
+    assert is_right, f"the check of {path} exited with {done.returncode}, not {stored_code}:\n{done.stdout}{done.stderr}"
 
 
 def check_runs(tally, folder):
@@ -43,8 +45,7 @@ def check_runs(tally, folder):
     assert runs, "the archive has no runs"
     for path in runs:
         name = path.parent.name
-        code = int(codes.get(f"runs/{name}", UNSAFE if name in UNSAFE_RUNS else 0))
-        run([tally, "check", path], INCONCLUSIVE if has_reads_of_keys(path) else code)
+        check_again(tally, path, int(codes.get(f"runs/{name}", UNSAFE if name in UNSAFE_RUNS else 0)))
         stored = json.loads((path / "results.json").read_text())
         page = folder / f"{path.name}.html"
         assert stored["verdict"] in run([tally, "report", path, "--out", page]), f"the report of {name} has another verdict"

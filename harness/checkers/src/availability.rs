@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tally_history::{
     Cause, CheckResult, Doubt, FINAL_READS, FaultRecord, JudgedOutage, Lapse, Line, OutageSign, Promises,
-    RequestRecord, Result, SETTLING_TIME, Timeline, TrialTime,
+    RequestRecord, Result, Timeline, TrialTime,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -55,12 +55,10 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     // Overload may be the point of a plain load test, so only its expectations judge it.
     let needs_recovery = checks_data || !faults.is_empty();
     let is_record_complete =
-        (contract.has_coverage || promises.is_some()) && faults.len() >= contract.planned_faults;
-    let has_promises = promises.is_some();
+        (!contract.is_of_plugin() || promises.is_some()) && faults.len() >= contract.planned_faults;
     let promises = promises.unwrap_or(Promises::UNSTATED);
     Ok(Box::new(Availability {
         applies: needs_recovery && is_record_complete,
-        has_promises,
         time_allowed: promises
             .recovery
             .or(contract.outage_limit)
@@ -83,8 +81,6 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
 struct Availability {
     /// Whether the trial has faults or checks data, and its record is complete enough to judge a recovery.
     applies: bool,
-    /// Whether the trial has a `promises.json`, which older trials lack.
-    has_promises: bool,
     /// How long the service may take to recover after a fault has ended.
     time_allowed: Option<Duration>,
     /// By load: whether an expectation limits its errors.
@@ -209,14 +205,10 @@ impl Checker for Availability {
             self.timeline.add_final_read(record);
         }
 
-        let mut outages = self.timeline.outages(&self.faults);
-        for JudgedOutage { row, lasted, .. } in &mut outages {
-            // Trials that are older than `promises.json` passed if their load ended this soon, and keep their verdicts.
-            if !self.has_promises && row.lapse == Some(Lapse::Unobserved) && *lasted < SETTLING_TIME {
-                row.lapse = None;
-            }
-            report.outages.push(row.clone());
-        }
+        let outages = self.timeline.outages(&self.faults);
+        report
+            .outages
+            .extend(outages.iter().map(|outage| outage.row.clone()));
         report.outages.sort_by_key(|row| row.began);
         let Some(worst) = outages.iter().find(|outage| outage.row.lapse.is_some()) else {
             report.has_recovered =
@@ -224,9 +216,8 @@ impl Checker for Availability {
             return Ok(None);
         };
 
-        // A contract has no `outage_limit` if Tally's own path to the service may be the cause of an outage. A plug-in
-        // has no contract, and reaches its system directly.
-        let is_direct = trial.contract.outage_limit.is_some() || !trial.contract.has_coverage;
+        // A contract has no `outage_limit` if Tally's own path to the service may be the cause of an outage.
+        let is_direct = trial.contract.outage_limit.is_some() || trial.contract.is_of_plugin();
         let text = worst.row.text.clone();
         let doubt = if worst.row.lapse == Some(Lapse::Proven) && is_direct {
             if !self.has_unexcused_error {

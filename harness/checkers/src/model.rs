@@ -121,13 +121,7 @@ impl Checker for Recordings {
 
 fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Result<()> {
     let history = &recorded.history;
-    let mut model_report = check_history(history, trial.options, &|| {});
-    // Trials from before the coverage rules keep the verdict that they had when they ran.
-    if !trial.contract.has_coverage {
-        model_report.undelivered = 0;
-        model_report.unexplained = None;
-    }
-
+    let model_report = check_history(history, trial.options, &|| {});
     let examples = examples_with_transcripts(recorded, &model_report, trial)?;
     add_findings(&model_report, examples, report);
     report.reads += model_report.examined;

@@ -131,10 +131,10 @@ impl Registry {
         }
 
         for result in &mut report.checkers {
-            if trial.contract.has_coverage {
-                result.require_coverage();
-            } else {
+            if trial.contract.is_of_plugin() {
                 result.coverage.clear();
+            } else {
+                result.require_coverage();
             }
         }
 

@@ -213,14 +213,8 @@ impl Responses {
             .loads
             .iter()
             .zip(self.examined.iter().copied().chain(std::iter::repeat(0)));
-        // Older trials keep their verdicts: a scenario without checks, or a load without requests, was not examined.
-        let loads = loads.take(if contract.has_coverage {
-            usize::MAX
-        } else {
-            self.examined.len()
-        });
         loads
-            .filter(|(load, _)| load.has_checks || (contract.has_coverage && is_scenario(load)))
+            .filter(|(load, _)| load.has_checks || is_scenario(load))
             .collect()
     }
 

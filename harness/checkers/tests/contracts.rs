@@ -59,7 +59,7 @@ fn a_stored_history_of_reads_and_writes_does_not_pass_unchecked() {
 
 #[test]
 fn a_fault_before_the_first_acknowledged_write_tested_nothing() {
-    let report = |written_at| {
+    let doubts_the_crash = |written_at| {
         let lines = [
             request(0, written_at, json!({ "owed": true })),
             json!({ "kept": { "n": 0, "at": 900 * MILLISECOND } }),
@@ -79,12 +79,15 @@ fn a_fault_before_the_first_acknowledged_write_tested_nothing() {
             }),
             ..FaultRecord::planned("crash", "kill", "service", 100 * MILLISECOND, 100 * MILLISECOND)
         };
-        checked(&lines, contract, vec![crash])
+        let mut results = checked(&lines, contract, vec![crash]).checkers.into_iter();
+        let doubt = results
+            .find(|result| result.checker == "durability")
+            .unwrap()
+            .doubt;
+        doubt.is_some_and(|doubt| doubt.cause.contains("`crash`"))
     };
-    assert_eq!(report(50).safety, Safety::Clean);
-    let untested = report(300);
-    assert_eq!(untested.safety, Safety::Incomplete);
-    assert!(untested.doubts().any(|doubt| doubt.cause.contains("`crash`")));
+    assert!(!doubts_the_crash(50));
+    assert!(doubts_the_crash(300));
 }
 
 #[test]
@@ -154,7 +157,6 @@ fn crash(recovered: Option<u64>) -> FaultRecord {
 fn contract_of(load: LoadContract) -> Contract {
     Contract {
         loads: vec![load],
-        has_coverage: true,
         planned_faults: 1,
         ..Contract::default()
     }
@@ -182,7 +184,7 @@ fn an_error_status_fails_a_check_only_outside_the_faults() {
 
 #[test]
 fn every_step_of_a_scenario_has_to_succeed_outside_the_faults() {
-    let doubt = |second: &[(u64, bool)], has_coverage| {
+    let doubt = |second: &[(u64, bool)]| {
         let mut lines = vec![request(0, 10, json!({ "step": 0 }))];
         lines.extend((1..).zip(second).map(|(n, (at, is_ok))| {
             let error = json!({ "step": 1, "fate": "fail", "status": 403, "cause": "status" });
@@ -193,25 +195,23 @@ fn every_step_of_a_scenario_has_to_succeed_outside_the_faults() {
             steps: vec!["browse".into(), "pay".into()],
             ..LoadContract::default()
         };
-        let contract = Contract {
-            has_coverage,
-            ..contract_of(load)
-        };
+        let contract = contract_of(load);
         let report = checked(&lines, contract, vec![crash(Some(300))]);
-        report
-            .doubts()
-            .next()
-            .map(|doubt| format!("{}: {}", doubt.cause, doubt.remedy))
+        let responses = report
+            .checkers
+            .iter()
+            .find(|result| result.checker == "responses");
+        let doubt = responses.unwrap().doubt.as_ref();
+        doubt.map(|doubt| format!("{}: {}", doubt.cause, doubt.remedy))
     };
-    assert_eq!(doubt(&[(20, false), (30, true), (150, false)], true), None);
-    assert_eq!(doubt(&[(150, true)], true), None);
+    assert_eq!(doubt(&[(20, false), (30, true), (150, false)]), None);
+    assert_eq!(doubt(&[(150, true)]), None);
     for (second, words) in [
         (&[][..], "`buyer.pay`: it was never reached"),
         (&[(20, false)], "`buyer.pay`: check the causes"),
         (&[(20, false), (150, true)], "`buyer.pay` outside the faults"),
     ] {
-        assert!(doubt(second, true).unwrap().contains(words), "{words}");
-        assert_eq!(doubt(second, false), None, "older trials keep their verdicts");
+        assert!(doubt(second).unwrap().contains(words), "{words}");
     }
 }
 

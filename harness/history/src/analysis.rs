@@ -549,8 +549,7 @@ impl Analysis {
         // A fault whose end is unconfirmed may have lasted longer than planned, and explains any later error.
         let has_unconfirmed_end =
             fault.requested.is_some() && fault.healed.is_none() && fault.problem.is_some();
-        // Older trials lack `has_coverage`, and keep the window by which they were first judged.
-        if has_unconfirmed_end && self.classes.contract.has_coverage {
+        if has_unconfirmed_end && !self.classes.contract.is_of_plugin() {
             window.to = window.to.max(self.rows.last_due.saturating_add(1));
         }
 

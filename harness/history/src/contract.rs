@@ -31,10 +31,6 @@ pub struct Contract {
     pub has_named_statuses: bool,
     /// What the keys of a register held before the trial.
     pub initial: InitialState,
-    /// Whether the load was generated to meet the checkers' [`Coverage`](crate::Coverage). Trials without it keep the verdict that
-    /// they had when they ran.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub has_coverage: bool,
     /// How many faults the plan has. The fault log has fewer while the trial runs, and if it was cut short.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub planned_faults: usize,
@@ -48,6 +44,13 @@ pub struct Contract {
 }
 
 impl Contract {
+    /// Whether a plug-in sent all requests of the trial. It stores no contract, reaches its system directly, and has
+    /// checkers of its own, to which the rules of [`Coverage`](crate::Coverage) do not apply. The oldest trials of
+    /// services have no contract either.
+    pub const fn is_of_plugin(&self) -> bool {
+        self.loads.is_empty()
+    }
+
     /// The index under which all requests of a plug-in count as one load. It follows those of `loads`.
     pub(crate) const fn plugin_load(&self) -> u16 {
         self.loads.len() as u16

@@ -86,7 +86,7 @@ pub struct CheckResult {
     /// For a model: the number of violations of each kind, such as `G2-item`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub anomalies: BTreeMap<String, u64>,
-    /// What was tested. Empty for trials that were recorded without [`Contract::has_coverage`](crate::Contract).
+    /// What was tested. Empty for a plug-in's trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub coverage: Vec<Coverage>,
 }

@@ -143,7 +143,6 @@ fn of_requests(requests: impl IntoIterator<Item = (u64, u64, bool)>, faults: &[F
             name: "load".into(),
             ..LoadContract::default()
         }],
-        has_coverage: true,
         ..Contract::default()
     };
     writer.contract(&contract).unwrap();

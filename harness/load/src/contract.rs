@@ -28,7 +28,6 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
         nodes: service.routed_nodes(),
         servers: service.targets().iter().map(|node| node.name.clone()).collect(),
         initial: initial_state(service),
-        has_coverage: true,
         measure_end: Some(plan.measure_end()),
         planned_faults: plan.faults.len(),
         startup_fault: startup_fault(experiment).map(str::to_owned),

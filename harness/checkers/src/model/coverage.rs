@@ -96,9 +96,6 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
 /// The doubt if the service stopped accepting writes, or granting a lock, well before the end of the load. From then on it could
 /// not violate anything.
 pub(super) fn doubt_if_stalled(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
-    if !trial.contract.has_coverage {
-        return None;
-    }
     let history = &recorded.history;
     let ops = recorded.history.operations();
     let is_lock = history.model().kind().has_holders;

@@ -2,7 +2,7 @@
 //! responses, and the longest wait of a request.
 //!
 //! It also reports their *coverage*: whether the situations occurred without which these times mean nothing, such as
-//! requests during the fault. Older trials lack `has_coverage`, and keep the rules by which they were first judged.
+//! requests during the fault. A plug-in's trial has none.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ impl Analysis {
 
         let spans: Vec<Window> = self.faults.iter().map(window::of_fault).collect();
         let arrivals = self.gap_boundaries(selection, &spans);
-        let has_coverage = self.classes.contract.has_coverage;
+        let is_of_plugin = self.classes.contract.is_of_plugin();
 
         let final_gap = arrivals
             .last()
@@ -40,7 +40,7 @@ impl Analysis {
             let time_to_recover = since_effect(recovered);
             // Without a recovery under load, the gap that is still open when the load ends is this fault's, and its length is unknown.
             let recovered_under_load = recovered.is_some() && recovered <= self.last_arrival;
-            let is_known_longest = |gap: &u64| !has_coverage || recovered_under_load || *gap >= final_gap;
+            let is_known_longest = |gap: &u64| is_of_plugin || recovered_under_load || *gap >= final_gap;
             FaultTimes {
                 name: fault.name.clone(),
                 time_to_detect: since_effect(fault.detected.as_ref().map(|effect| effect.at)),
@@ -84,7 +84,7 @@ impl Analysis {
         let mut arrivals = self.arrivals_around(fault_spans, &is_selected);
 
         // If no success precedes a fault, its gap begins with the first request.
-        if self.classes.contract.has_coverage
+        if !self.classes.contract.is_of_plugin()
             && let Some(&first_success) = arrivals.first()
             && fault_spans.iter().any(|span| span.from < first_success)
         {
@@ -155,7 +155,7 @@ impl Analysis {
     /// The situations that the times of faults and failovers need. Where one is missing, such a time has no value.
     pub(super) fn recovery_coverage(&self, summary: &Summary) -> Vec<Coverage> {
         let faults = || self.faults.iter().filter(|fault| fault.effective.is_some());
-        if !self.classes.contract.has_coverage || faults().next().is_none() {
+        if self.classes.contract.is_of_plugin() || faults().next().is_none() {
             return Vec::new();
         }
 

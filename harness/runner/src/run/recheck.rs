@@ -5,8 +5,7 @@
 //! taken from the run's stored report, so that a second check does not blame the service for what the first one
 //! excused.
 
-use tally_checkers::{AVAILABILITY, CheckReport};
-use tally_history::Validity;
+use tally_checkers::CheckReport;
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
 
 use super::claims::{Extent, excuse_stall, of_checkers, sole_stall_overrun};
@@ -19,15 +18,6 @@ pub fn recheck(
     stored: Option<&RunReport>,
     number: u32,
 ) -> Vec<Claim> {
-    // Older versions sent no requests after the load to confirm a recovery, so availability may now come out as
-    // "cannot tell". That result is dropped, so that the trial keeps its verdict.
-    if stored.is_some_and(|report| was_checked_without_availability(report, number)) {
-        check
-            .checkers
-            .retain(|result| result.checker != AVAILABILITY || result.validity != Validity::CannotTell);
-        check.safety = check.judge();
-    }
-
     let stored_claims: Vec<&Claim> = stored
         .iter()
         .flat_map(|report| &report.claims)
@@ -45,18 +35,6 @@ pub fn recheck(
         excuse_stall(&mut claims);
     }
     claims
-}
-
-/// Whether `report` has checker results for trial `number`, but none about availability.
-fn was_checked_without_availability(report: &RunReport, number: u32) -> bool {
-    let trial = report.trials.iter().find(|trial| trial.number == number);
-    let Some(findings) = trial.and_then(|trial| trial.correctness.as_ref()) else {
-        return false;
-    };
-    findings
-        .checkers
-        .iter()
-        .all(|result| result.checker != AVAILABILITY)
 }
 
 /// The cause outside the service, such as a busy machine, for which the original run excused a checker's finding.

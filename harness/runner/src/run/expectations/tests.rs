@@ -343,7 +343,7 @@ fn shared_outage(root: &std::path::Path, faults: Vec<FaultRecord>) -> TrialReade
     let mut trial = TrialWriter::create(root).unwrap();
     trial
         .contract(&Contract {
-            has_coverage: true,
+            loads: vec![tally_history::LoadContract::default()],
             ..Contract::default()
         })
         .unwrap();

@@ -487,14 +487,14 @@ fn checked_again(judged: Judgement) -> Exit {
 }
 
 #[test]
-fn a_stored_run_gets_no_doubt_that_it_had_no_chance_to_settle() {
+fn a_stored_run_gets_the_doubts_of_todays_rules() {
     let refusals = Trouble::total(7_000..FOREVER, Symptom::Status(403));
     let case = plain(Expects::Nothing, Arrivals::Constant, vec![refusals]);
     assert_eq!(checked_again(case.judge()), Exit::Inconclusive);
 
     let mut older = case.judge();
     older.report.correctness.as_mut().unwrap().checkers.clear();
-    assert_eq!(checked_again(older), Exit::Pass);
+    assert_eq!(checked_again(older), Exit::Inconclusive);
 }
 
 #[test]
