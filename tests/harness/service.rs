@@ -98,9 +98,9 @@ fn captured_ids_are_read_back() {
         let text = format!(
             "version = 1\nname = \"links\"\nphases = {{ warmup = \"0s\", measure = \"1s\", drain = \"5s\" }}\n\
              [target]\nurl = \"http://{address}\"\n\
-             [[load]]\nname = \"make\"\npattern = \"constant\"\nrate = \"20/s\"\nrequest = \"POST /links\"\n\
-             body = \"#{{{{ n }}}}\"\ncapture = \"json('$.code')\"\n\
-             [[check]]\nname = \"kept\"\nwhen = \"after\"\nrequest = \"GET /links/{{{{ captured }}}}\"\n\
+             [[load]]\nname = \"make\"\npattern = \"constant\"\nrate = \"20/s\"\n[[load.steps]]\neffect = \"write\"\nrequest = \"POST /links\"\n\
+             body = \"#{{{{ n }}}}\"\ncapture.code = \"json('$.code')\"\n\
+             [[check]]\nname = \"kept\"\nwhen = \"after\"\nrequest = \"GET /links/{{{{ code }}}}\"\n\
              that = \"status == 200 && json('$.to') contains n\"\n"
         );
         sandbox.write("links.toml", &text)
@@ -110,7 +110,7 @@ fn captured_ids_are_read_back() {
         .expect(4);
     assert!(done.out.contains("Safety was violated: 1 lost"), "{}", done.out);
     let done = sandbox.tally(&["run", "-v", &file(links(false).address)]);
-    assert!(done.out.contains("nothing to capture"), "{}", done.out);
+    assert!(done.out.contains("`code` cannot be captured"), "{}", done.out);
 }
 
 /// Redis loses its data without a file, and keeps it with one that is synced at once. The same experiment shows both.

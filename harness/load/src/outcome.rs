@@ -24,9 +24,6 @@ use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
 use crate::sign_in::{Intent, SignIn, ambiguity};
 use crate::{origins, stream, transcript};
 
-/// Maximum length of a value that is captured from a response.
-const MAX_CAPTURE_CHARS: usize = 1_024;
-
 /// A completed request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Completed {
@@ -199,7 +196,7 @@ fn with_response(
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
     let confirms_effect = !is_error && (!is_redirect || is_expected);
-    let examine = |took| examine(load, response, request, took, values, confirms_effect);
+    let examine = |took| examine(load, response, request, took, values);
     let took = Duration::from_nanos(sent.response_ns());
     let sign_in = SignIn::of_step(loads, &load.access, request, response).map(|sign_in| {
         let intent = sign_in.intent(load, request, is_expected, || examine(took).is_ok());
@@ -237,13 +234,13 @@ fn with_response(
     };
 
     let objection = match examined {
-        Ok(captured) => {
+        Ok(()) => {
             if sign_in.is_none() {
                 load.access.note_served();
             }
             done.unconfirmed = !confirms_effect;
             done.needs_read_back = confirms_effect && !load.read_backs.is_empty();
-            return (done, captured);
+            return (done, String::new());
         }
         Err(objection) => objection,
     };
@@ -384,15 +381,14 @@ fn failed_status_check(
     failed.map(|(name, _)| name.clone())
 }
 
-/// Applies the load's checks. With `confirms_effect`, also returns the captured value.
+/// Applies the load's checks.
 fn examine(
     load: &BoundLoad,
     response: &Response,
     request: &PreparedRequest,
     took: Duration,
     values: &Values<'_>,
-    confirms_effect: bool,
-) -> Result<String, Objection> {
+) -> Result<(), Objection> {
     let require_data = || {
         if load.has_checked_writes() {
             request.require_data(response).map_err(Objection::Undecided)?;
@@ -400,34 +396,16 @@ fn examine(
         Ok(())
     };
 
-    if load.checks.is_empty() && load.capture.is_none() {
+    if load.checks.is_empty() {
         request
             .protocol
             .validate(&request.bound, response)
             .map_err(Objection::Undecided)?;
-        require_data()?;
-        return Ok(String::new());
+        return require_data();
     }
     let examined = request.decode(response, took, |decoded| {
         apply_checks(&load.checks, decoded, values)?;
-        require_data()?;
-        if !confirms_effect {
-            return Ok(String::new());
-        }
-        let extract = |value: &BoundCheck| value.extract(decoded, values).map_err(Objection::Undecided);
-        let Some(capture) = &load.capture else {
-            return Ok(String::new());
-        };
-        match extract(capture)? {
-            None => Err(Objection::Check {
-                name: "capture".to_owned(),
-                why: "the response has nothing to capture".to_owned(),
-            }),
-            Some(value) if value.chars().count() > MAX_CAPTURE_CHARS => Err(Objection::Undecided(format!(
-                "the value to capture has more than {MAX_CAPTURE_CHARS} characters"
-            ))),
-            Some(value) => Ok(value),
-        }
+        require_data()
     });
     examined.unwrap_or_else(|why| Err(Objection::Undecided(why)))
 }

@@ -58,8 +58,6 @@ pub(crate) struct BoundLoad {
     /// The checks on its responses, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
     pub(crate) read_backs: Vec<ReadBackCheck>,
-    /// The value to capture from a response for reading back.
-    pub(crate) capture: Option<BoundCheck>,
     /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
     pub(crate) has_users: bool,
     /// Where the response to a step ends, if it is a stream of events.

@@ -238,7 +238,7 @@ impl Name {
                     start,
                     end,
                     "a placeholder cannot read a response",
-                    "give the load `capture = \"json('$.id')\"`, and write `{{ captured }}` in a check with `when = \"after\"`; steps have `capture.NAME`",
+                    "capture it in a step with `capture.order = \"json('$.id')\"`, and write the name of that variable",
                 ))
             }
             _ => Err(unknown_name_error(word, start, &[])),
@@ -267,7 +267,7 @@ impl Name {
             Self::Captured if scope.has_capture => Ok(Bound::Captured),
             Self::Captured => invalid(
                 "nothing was captured".into(),
-                "only a check with `when = \"after\"` has it, if its load has `capture = \"json('$.id')\"`"
+                "only the operations of a model have it; a step captures a variable with `capture.NAME`"
                     .into(),
             ),
             // A bare `row` is the only column, or else all columns as a JSON object.

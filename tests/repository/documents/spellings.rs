@@ -8,7 +8,7 @@ use super::{blocks, files, has_extension, pages, read};
 pub(super) const PAGE: &str = "docs/reference/keys/alternatives.md";
 
 /// Keys that work, but for which the manual teaches something else.
-pub(super) const ALTERNATIVES: &str = "target.command load.requests load.targets load.capture";
+pub(super) const ALTERNATIVES: &str = "target.command load.requests load.targets";
 
 fn alternatives(experiment: &str) -> Vec<&'static str> {
     let file: Table = experiment.parse().unwrap();
@@ -48,8 +48,8 @@ fn experiments_use_the_documented_spellings() {
     }
     found.retain(|(keys, _)| !keys.is_empty());
     assert!(found.is_empty(), "{PAGE} says what to write instead: {found:?}");
-    let planted = "target.command = ['a']\nload = [{ pattern = 'ramp', capture = 'body' }]";
-    assert_eq!(alternatives(planted), ["target.command", "load.capture", "ramp"]);
+    let planted = "target.command = ['a']\nload = [{ pattern = 'ramp', targets = 'a.txt' }]";
+    assert_eq!(alternatives(planted), ["target.command", "load.targets", "ramp"]);
 }
 
 #[test]

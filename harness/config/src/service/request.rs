@@ -25,9 +25,6 @@ pub struct RequestSpec {
     /// A file of requests, in the formats of vegeta.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<PathBuf>,
-    /// The expression that extracts the id of the created object from a response: `json('$.id')`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub capture: Option<Check>,
     /// The data table that supplies a row of values to each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
@@ -223,9 +220,6 @@ keys! {
         columns: Vec<String>;
         /// The order in which the rows of `data` are used.
         rows: RowOrder, default "circular";
-        /// Extracts the id of what `request` created from the response: `json('$.id')`, `header('location')`. Checks with
-        /// `when = "after"` use it as `{{ captured }}`. At most 1,024 characters.
-        capture: Option<Check>;
         /// A file of requests in one of vegeta's formats, sent in rotation instead of `request`.
         targets: Option<PathBuf>;
         /// A model.
@@ -371,7 +365,6 @@ impl RequestKeys {
 
         Some(RequestSpec {
             requests,
-            capture: self.capture.clone(),
             targets: self.targets.clone(),
             ..RequestSpec::default()
         })

@@ -104,7 +104,7 @@ fn report_unchecked_loads(
             .checks
             .iter()
             .any(|check| check.after.is_none() && applies_to(check, load));
-        if spec.scenario.is_none() && spec.capture.is_none() && !has_response_check {
+        if spec.scenario.is_none() && !has_response_check {
             table.no_effect(
                 &["tolerate"],
                 "without a check",

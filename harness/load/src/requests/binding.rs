@@ -141,17 +141,6 @@ impl BoundLoad {
         let (templates, rows) = (input.requests, input.rows);
         let place = |what: &str| format!("{what} of the load `{}`", load.name);
 
-        let capture = spec
-            .capture
-            .as_ref()
-            .map(|capture| capture.bind(&scope))
-            .transpose();
-        let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
-
-        let read_back_scope = Scope {
-            has_capture: capture.is_some(),
-            ..scope.clone()
-        };
         let has_users = requests_need_users(load, spec, &templates, service);
         let with_values = templates
             .iter()
@@ -168,12 +157,12 @@ impl BoundLoad {
             let bound = PreparedRequest::new(&template, service, &scope, authority);
             requests.push(bound.map_err(|error| flawed(&place("the request"), error))?);
         }
-        let mut read_backs = bind_read_backs(&load.name, service, plan, &read_back_scope, authority)?;
+        let mut read_backs = bind_read_backs(&load.name, service, plan, &scope, authority)?;
         for check in &mut read_backs {
             check
                 .request
                 .bound
-                .make_read_back_of(requests.iter().map(|request| &request.bound), capture.as_ref());
+                .make_read_back_of(requests.iter().map(|request| &request.bound), None);
         }
 
         for request in requests
@@ -195,7 +184,6 @@ impl BoundLoad {
             lines,
             checks,
             read_backs,
-            capture,
             secret_columns,
             rows,
             ..Self::default()

@@ -94,7 +94,7 @@ fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialErro
             "the check `{}` has `atomic`, but cannot find a write that got no response",
             check.name
         ),
-        "use a load without `steps`, name each item by `{{ id }}`, and do not use `captured`",
+        "use a load without `steps`, and name each item by `{{ id }}`",
     ))
 }
 

@@ -55,12 +55,7 @@ pub(crate) fn read(
     let keys = load_keys.scenario;
     let content = load_keys.content;
     let help = "a scenario has `steps`, each with `request`, `capture.NAME` and `effect`";
-    load.no_effect(
-        &["requests", "targets", "capture"],
-        "in a scenario",
-        help,
-        diagnostics,
-    );
+    load.no_effect(&["requests", "targets"], "in a scenario", help, diagnostics);
     if sends_commands(load) && load.has("steps") {
         load.refuse(&["headers"], "it only applies to HTTP", diagnostics);
     }

@@ -17,6 +17,8 @@ use tally_trial::TrialError;
 use super::trial;
 
 const MILLISECOND: u64 = 1_000_000;
+const CAPTURING_WRITE: &str =
+    "steps = [{ effect = 'write', request = 'PUT /{{ id }}', capture.v = \"json('$.id')\" }]";
 
 /// How the experiment checks its writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,12 +73,7 @@ impl Form {
                 get,
                 "that = 'status == 200'\ncount = \"json('$.copies')\"",
             ),
-            Self::Captured => (
-                "",
-                "request = 'PUT /{{ id }}'\ncapture = \"json('$.id')\"",
-                "GET /case-{{ captured }}",
-                value,
-            ),
+            Self::Captured => ("", CAPTURING_WRITE, "GET /case-{{ v }}", value),
             Self::RedisStatus => (
                 "protocol = 'redis'",
                 "request = 'SET {{ id }} x'",
@@ -297,7 +294,7 @@ fn verdict(format: &Format, text: &str, store: &Store) -> Exit {
                 };
                 *ordinal += 1;
                 store.now.set(store.now().max(request.due));
-                if store.form == Form::Scenario {
+                if matches!(store.form, Form::Scenario | Form::Captured) {
                     next = iterate(loads, position, recorder, &mut |n, bytes| {
                         store.serve(n.into(), bytes, None)
                     });
@@ -418,21 +415,15 @@ fn a_misspelt_field_accuses_nobody_and_passes_nobody() {
 
 #[test]
 fn an_id_that_is_given_again_after_a_crash_proves_nothing() {
-    let scenario = "steps = [{ effect = 'write', request = 'PUT /{{ id }}', capture.v = \"json('$.id')\" }]";
     for (subject, exit) in [
         (Subject::Durable, Exit::Pass),
         (Subject::ReusesIds, Exit::Inconclusive),
     ] {
-        let plain = Form::Captured
+        let text = Form::Captured
             .text(subject, 20, 1_000, 1)
             .replace("json('$.value') == n", "status == 200");
-        let steps = plain
-            .replace("request = 'PUT /{{ id }}'\ncapture = \"json('$.id')\"", scenario)
-            .replace("captured", "v");
-        for (form, text) in [(Form::Captured, plain), (Form::Scenario, steps)] {
-            let store = Store::new(form, subject, 1_000, 1);
-            assert_eq!(verdict(tally_faults::format(), &text, &store), exit, "{form:?}");
-        }
+        let store = Store::new(Form::Captured, subject, 1_000, 1);
+        assert_eq!(verdict(tally_faults::format(), &text, &store), exit);
     }
 }
 
@@ -450,27 +441,23 @@ fn an_id_that_is_given_again_without_a_fault_proves_nothing_unless_the_writes_ar
         // Nothing in the experiment says that these writes are meant to replace each other.
         ("", "/case-1?note={{ n }}", Exit::Inconclusive),
     ] {
-        let plain = format!("{data}request = 'PUT {path}'\ncapture = \"json('$.id')\"");
         let steps = format!(
             "{data}steps = [{{ effect = 'write', request = 'PUT {path}', capture.v = \"json('$.id')\" }}]"
         );
-        for (form, write, id) in [(Form::Captured, plain, "captured"), (Form::Scenario, steps, "v")] {
-            for (subject, exit) in [
-                (Subject::Upserts, of_upserts),
-                (Subject::Replaces, Exit::Inconclusive),
-            ] {
-                let text = Form::Captured
-                    .text(subject, 20, 1_000, 1)
-                    .replace("json('$.value') == n", "status == 200")
-                    .replace("request = 'PUT /{{ id }}'\ncapture = \"json('$.id')\"", &write)
-                    .replace("captured", id);
-                let store = Store::new(form, subject, 1_000, 1);
-                assert_eq!(
-                    verdict(tally_faults::format(), &text, &store),
-                    exit,
-                    "{subject:?}\n{text}"
-                );
-            }
+        for (subject, exit) in [
+            (Subject::Upserts, of_upserts),
+            (Subject::Replaces, Exit::Inconclusive),
+        ] {
+            let text = Form::Captured
+                .text(subject, 20, 1_000, 1)
+                .replace("json('$.value') == n", "status == 200")
+                .replace(CAPTURING_WRITE, &steps);
+            let store = Store::new(Form::Captured, subject, 1_000, 1);
+            assert_eq!(
+                verdict(tally_faults::format(), &text, &store),
+                exit,
+                "{subject:?}\n{text}"
+            );
         }
     }
 }

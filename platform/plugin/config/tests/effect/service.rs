@@ -163,7 +163,6 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("load.requests.body", "body = \"e\"", "body = \"f\""),
     ("load.requests.body_file", "body = \"e\"", "body_file = \"e\""),
     ("load.body_file", "body = \"b\"", "body_file = \"b\""),
-    ("load.capture", "request = \"PUT /k\"", "request = \"PUT /k\"\ncapture = \"json('$.id')\""),
     ("load.headers", "x-b = \"1\"", "x-b = \"2\""),
     ("load.body", "body = \"b\"", "body = \"d\""),
     ("load.data", "users.csv", "others.csv"),

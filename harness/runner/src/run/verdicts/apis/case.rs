@@ -284,6 +284,7 @@ impl Case {
             check_keys: "",
         };
 
+        case.has_search_load &= !case.has_server_ids;
         let has_own_name = !case.has_server_ids && !matches!(read, Read::Listing { .. });
         if has_steps && has_own_name && delete.is_none() && random.random_bool(0.5) {
             case.rename = Some(Step {
@@ -304,6 +305,7 @@ impl Case {
         let is_polled = self.delay == Delay::Accepted { is_polled: true };
         is_polled
             || self.prefers_steps
+            || self.has_server_ids
             || self.searches
             || (self.rival.is_some() && !self.has_rival_load())
             || self.login.is_some()
@@ -325,16 +327,13 @@ impl Case {
              [target]\ncommand = ['shop', '{{{{ port }}}}']\n[[load]]\nname = 'shop'\nrate = '10/s'\n",
             self.seed
         );
-        let (create, key) = match (self.has_server_ids, self.has_steps()) {
-            (false, _) => ("request = 'PUT /create/{{ id }}/1'", "{{ id }}"),
-            (true, false) => (
-                "request = 'POST /create/{{ id }}/1'\ncapture = \"json('$.id')\"",
-                "{{ captured }}",
-            ),
-            (true, true) => (
+        let (create, key) = if self.has_server_ids {
+            (
                 "request = 'POST /create/{{ id }}/1'\ncapture.item = \"json('$.id')\"",
                 "{{ item }}",
-            ),
+            )
+        } else {
+            ("request = 'PUT /create/{{ id }}/1'", "{{ id }}")
         };
         if self.has_steps() {
             text += &self.steps(create, key);
@@ -342,14 +341,7 @@ impl Case {
             text += &format!("{create}\n");
         }
         if self.has_search_load {
-            let capture = if self.has_server_ids {
-                "capture = \"json('$.total')\"\n"
-            } else {
-                ""
-            };
-            text += &format!(
-                "[[load]]\nname = 'search'\nrate = '10/s'\nrequest = 'POST /search/{{{{ id }}}}'\n{capture}"
-            );
+            text += "[[load]]\nname = 'search'\nrate = '10/s'\nrequest = 'POST /search/{{ id }}'\n";
         }
         if let Some(rival) = self.rival.filter(|_| self.has_rival_load()) {
             text += &self.rival_load(rival, create);
