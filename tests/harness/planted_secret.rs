@@ -280,13 +280,10 @@ fn a_planted_secret_is_in_no_output() {
         .map(|folder| sandbox.files(folder))
         .concat();
     outputs.push(sandbox.path("x-shrunk.toml"));
-    // The copies of the user's files and the data of programs are private, and stay as they are.
-    let is_copy = |file: &Path| {
-        file.iter()
-            .any(|part| part == tally_config::COPIES || part == "data-0001")
-    };
+    // The data of programs is private, and stays as it is.
+    let is_data = |file: &Path| file.iter().any(|part| part == "data-0001");
     let mut leaks = Vec::new();
-    for file in outputs.iter().filter(|file| file.is_file() && !is_copy(file)) {
+    for file in outputs.iter().filter(|file| file.is_file() && !is_data(file)) {
         let text = text_of(file);
         let lines = text.lines().filter(|line| line.contains(CORE));
         leaks.extend(

@@ -1,5 +1,6 @@
-//! The seeded canary test. Each seed draws secrets with meaningless names, their places, the encoding in which the service
-//! repeats them, a way to fail and a way to run. No output may have a secret, and the verdict and the record must be intact.
+//! The seeded canary test. Each seed draws secrets with meaningless names, their places (also the inherited environment, a
+//! table and a response), the encoding in which the service repeats them,
+//! a way to fail and a way to run. No output may have a secret, and the verdict and the record must be intact.
 //!
 //! `TALLY_TEST_SEEDS=0..500` searches further.
 
@@ -176,7 +177,14 @@ impl Case {
         } else {
             "200 OK"
         });
+        let created = reply(200, &format!(r#"{{"api_key": "{}"}}"#, self.secret("issued")));
         let encoding = self.pick(&ENCODINGS);
+        // The service also logs the start of each secret that Tally holds in full.
+        let starts: Vec<&str> = (self.secrets.iter())
+            .filter(|(_, origin)| ["variable", "header", "inherited"].contains(origin))
+            .map(|(secret, _)| &secret[..secret.len() - 3])
+            .collect();
+        let starts = starts.join(" ");
         let mut echoes = self
             .secrets
             .iter()
@@ -185,7 +193,7 @@ impl Case {
         let first = self.random.random_range(0..echoes.len());
         echoes.rotate_left(first);
         let mut own = self.secrets.clone();
-        own.retain(|(_, origin)| *origin != "login");
+        own.retain(|(_, origin)| !["login", "issued"].contains(origin));
         let cut = own.choose(&mut self.random).unwrap().0.clone();
         let state = Mutex::new((echoes, std::fs::File::create(log).unwrap()));
 
@@ -193,13 +201,16 @@ impl Case {
             let target = parts(request).1;
             if target.contains("/enter") {
                 return login.clone();
+            } else if target.contains("/keys") {
+                return created.clone();
             } else if !target.contains("/orders") && !target.contains("/stored") {
                 return reply(200, "");
             }
             let (echoes, log) = &mut *state.lock().unwrap();
             echoes.rotate_left(1);
             let echo = format!("saw {}", echoes.join(", "));
-            log.write_all(format!("{echo} at {target}\n").as_bytes()).unwrap();
+            log.write_all(format!("{echo} at {target}, cut {starts}\n").as_bytes())
+                .unwrap();
             match failure {
                 Failure::Status => reply(500, &echo),
                 Failure::Regex => reply(200, &format!("first {cut}")),
@@ -213,6 +224,11 @@ impl Case {
     /// Starts the service, and returns its address and the experiment.
     fn prepare(&mut self, failure: Failure, log: &Path) -> (String, String) {
         let [in_url, variable, literal] = ["URL", "variable", "header"].map(|origin| self.secret(origin));
+        // The experiment does not name this variable.
+        let inherited = self.secret("inherited");
+        self.variable(inherited);
+        let table = format!("user,password\nann,{}\n", self.secret("table"));
+        std::fs::write(log.with_file_name("users.csv"), table).unwrap();
         let address = self.serve(failure, log).address.to_string();
         let url = match self.random.random_range(0..4) {
             0 => self.variable(format!("http://{address}/hook/{in_url}")),
@@ -273,8 +289,9 @@ name = "shop"
 users = 1
 iterations = 5
 think = "100ms"
+data = "users.csv"
 {key} = {{ {login}, capture.got = "json('$.v')", check = "{login_check}" }}
-steps = [{{ {step}, check = "{check}"{effect} }}]
+steps = [{{ request = "POST /keys/{{{{ row.user }}}}", check = "body contains 'key'" }}, {{ {step}, check = "{check}"{effect} }}]
 "#
         );
         if failure == Failure::ReadBack {

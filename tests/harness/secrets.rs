@@ -231,6 +231,43 @@ form.password = "{{ row.p }}""#;
     let stored = "runs/latest/experiment.toml";
     assert!(text_of(&sandbox.path(stored)).contains("visible-1"));
     sandbox.tally(&["validate", stored]).expect(0);
-    std::fs::remove_dir_all(sandbox.path("runs/latest").join(tally_config::COPIES)).unwrap();
     assert_hidden(&sandbox, &[CORE]);
+}
+
+#[test]
+fn a_run_refers_to_files_with_credentials_and_can_be_repeated() {
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let address = server.address;
+    sandbox.write("users.csv", "user,password\nann,opensesame\n");
+    sandbox.write("items.csv", "item\n7\n");
+    sandbox.write("body.json", r#"{"client_secret": "body-sesame42x"}"#);
+    sandbox.write(
+        "listed.txt",
+        &format!("GET http://{address}/\nX-Door: q7Zr4Lm9sesame\n"),
+    );
+    let text = format!(
+        "version = 1\nname = 'files'\nphases = {{ measure = '300ms' }}\ntarget.url = 'http://{address}'\nload = [\n\
+         {{ name = 'a', rate = '10/s', data = 'users.csv', request = 'POST /', body = '{{{{ row.password }}}}' }},\n\
+         {{ name = 'b', rate = '10/s', data = 'items.csv', request = 'POST /{{{{ row.item }}}}', body_file = 'body.json' }},\n\
+         {{ name = 'c', rate = '10/s', targets = 'listed.txt' }},\n]"
+    );
+    sandbox
+        .tally(&["run", &sandbox.write("x.toml", &text)])
+        .expect_of_run(0);
+    assert!(sandbox.path("runs/files/latest/files/items.csv").exists());
+
+    let sent = || {
+        server
+            .requests()
+            .iter()
+            .filter(|request| request.ends_with("opensesame"))
+            .count()
+    };
+    let sent_by_first = sent();
+    sandbox
+        .tally(&["run", "runs/files/latest/experiment.toml"])
+        .expect_of_run(0);
+    assert!(sent() > sent_by_first);
+    assert_hidden(&sandbox, &["sesame"]);
 }

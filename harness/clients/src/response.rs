@@ -187,6 +187,11 @@ impl Response {
         header_fields(head.split_once('\n').map_or("", |(_status_line, fields)| fields))
     }
 
+    /// The bytes that were kept of its body, before any decoding.
+    pub fn body_len(&self) -> usize {
+        self.bytes.len() - self.body_start
+    }
+
     /// The values of its `Set-Cookie` headers. Faster than [`Response::headers`], since scenarios ask every response.
     pub fn set_cookies(&self) -> impl Iterator<Item = &str> {
         let head = &self.bytes[..self.body_start];

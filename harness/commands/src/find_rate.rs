@@ -173,6 +173,7 @@ pub(crate) fn run(
         // These fields do not come from the text of the experiment, so parsing it again does not restore them.
         if let Some(scaled_service) = experiment.service_mut() {
             scaled_service.folder.clone_from(&service.folder);
+            scaled_service.originals.clone_from(&service.originals);
             for (spec, original_spec) in scaled_service.loads.iter_mut().zip(&service.loads) {
                 spec.contents.clone_from(&original_spec.contents);
             }

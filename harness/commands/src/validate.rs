@@ -144,6 +144,16 @@ fn folder_of(file: &Path) -> PathBuf {
     }
 }
 
+/// Tells `service` where its experiment is. If that is a stored run, it may list files that are elsewhere.
+pub(crate) fn set_folder(service: &mut Service, folder: PathBuf) {
+    let listed = std::fs::read(folder.join(tally_history::Document::Originals.file_name()));
+    service.originals = listed
+        .ok()
+        .and_then(|json| serde_json::from_slice(&json).ok())
+        .unwrap_or_default();
+    service.folder = folder;
+}
+
 /// The format of an experiment in `folder`.
 pub(crate) fn format_in(folder: &Path) -> tally_config::Format {
     tally_runner::registry()
@@ -164,7 +174,7 @@ fn load_variant(
         Ok(mut experiment) => {
             crate::pitfalls::point_out(&experiment, output);
             if let Some(service) = experiment.requested_service_mut() {
-                service.folder = folder_of(file);
+                set_folder(service, folder_of(file));
                 fingerprint_files(service, output)?;
                 if let Some(line) = &service.outside_base_path {
                     // Secrets are not registered yet, and a query may have some.

@@ -113,6 +113,9 @@ pub struct Service {
     /// The directory of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
+    /// If that is a stored run: the files that it did not copy, because they have secrets.
+    #[serde(skip)]
+    pub originals: Vec<PathBuf>,
     /// The first request that was not prefixed with the path of `url`, because a request of a load already begins with
     /// that path.
     #[serde(skip)]
@@ -230,6 +233,7 @@ impl Service {
             loads: Vec::new(),
             checks: Vec::new(),
             folder: PathBuf::new(),
+            originals: Vec::new(),
             outside_base_path: None,
             hosts: Vec::new(),
             agent_contexts: Vec::new(),
@@ -251,14 +255,21 @@ impl Service {
             .any(Request::is_grpc)
     }
 
-    /// The path of a file that the experiment names: in its directory, or among the copies of a stored run.
+    /// The path of a file that the experiment names: in its directory, or among the copies or originals of a stored run.
     pub fn file(&self, named: &Path) -> PathBuf {
         let original = self.folder.join(named);
-        let copy = named.file_name().map(|name| self.folder.join(COPIES).join(name));
-        match copy {
-            Some(copy) if !original.exists() && copy.exists() => copy,
-            _ => original,
+        let Some(name) = named.file_name().filter(|_| !original.exists()) else {
+            return original;
+        };
+        let copy = self.folder.join(COPIES).join(name);
+        if copy.exists() {
+            return copy;
         }
+        let mut originals = self.originals.iter();
+        originals
+            .find(|path| path.file_name() == Some(name))
+            .cloned()
+            .unwrap_or(original)
     }
 
     /// The file with Kubernetes objects that is applied for each trial.

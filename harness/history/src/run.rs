@@ -100,6 +100,8 @@ pub enum Document {
     Repro,
     /// `footprint.json`: what the run touches outside Tally's own. It is also written at the start.
     Footprint,
+    /// `originals.json`: the paths of the files that the run did not copy, because they have secrets.
+    Originals,
 }
 
 impl Document {
@@ -112,6 +114,7 @@ impl Document {
             Self::Report => "report.html",
             Self::Repro => "repro.sh",
             Self::Footprint => "footprint.json",
+            Self::Originals => "originals.json",
         }
     }
 }

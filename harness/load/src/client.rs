@@ -157,6 +157,7 @@ impl<'a> ServiceClient<'a> {
         let requests = crate::body_files::searchable(inputs.iter().flat_map(|input| &input.requests));
         secrets::register(&(trial.experiment, requests), trial.experiment, &self.logs);
         let service = &self.service;
+        crate::secret_files::learn_rows(service, &inputs);
         let tag = id_prefix(&trial.tag(), trial.number);
         self.loads = BoundLoads::bind(
             trial.experiment,

@@ -112,7 +112,7 @@ fn read_load_input(
 }
 
 /// Reads the files of a load only for their content, without a number of requests, a seed or a server.
-fn read_without_plan(service: &Service, spec: &RequestSpec) -> Result<Input, TrialError> {
+pub(crate) fn read_without_plan(service: &Service, spec: &RequestSpec) -> Result<Input, TrialError> {
     let rows_needed = 0;
     let seed = 0;
     read_load_input(

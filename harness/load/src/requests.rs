@@ -14,7 +14,7 @@ mod preconditions;
 pub(crate) mod program;
 mod read_back_check;
 pub(crate) mod sample_replies;
-mod steps;
+pub(crate) mod steps;
 mod tolerances;
 mod variables;
 

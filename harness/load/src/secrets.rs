@@ -15,6 +15,8 @@ use crate::protocol::PreparedRequest;
 
 /// How much of a page is searched for tokens if nothing quotes it. The search takes time from the sending thread.
 const UNQUOTED_PAGE_BYTES: usize = 4 << 10;
+/// The longest body of an ordinary response, as it was sent, that is searched for credentials, for the same reason.
+const MAX_ISSUING_BYTES: usize = 4 << 10;
 
 /// Registers the secrets of `experiment`, whose runs go to `runs`. Call it before anything is recorded.
 ///
@@ -25,12 +27,34 @@ pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
         return Vec::new();
     }
     let found = register(experiment, experiment, runs);
+    if starts_processes(experiment) {
+        register_inherited(experiment, runs);
+    }
     let is_literal_of_experiment =
         |secret: &Secret| secret.typed && found.iter().any(|candidate| candidate.value == secret.value);
     let literals = tally_secrets::registered()
         .into_iter()
         .filter(is_literal_of_experiment);
     literals.map(|secret| secret.variable).collect()
+}
+
+/// Whether Tally may start programs or commands of the user for `experiment`. They inherit its environment.
+pub fn starts_processes(experiment: &Experiment) -> bool {
+    experiment.service().is_some_and(|service| {
+        let has_nodes = !service.programs.is_empty() || !service.running.is_empty();
+        has_nodes || service.client.driver.is_some() || !experiment.faults.is_empty()
+    })
+}
+
+fn register_inherited(experiment: &Experiment, runs: &Path) {
+    let written = experiment.service().map(|service| &service.written_texts);
+    let text = serde_json::to_string(&(experiment, written)).unwrap_or_default();
+    let public = public_names(experiment, runs);
+    tally_secrets::register(tally_secrets::discover_inherited(
+        crate::inputs::variables(),
+        &text,
+        &public,
+    ));
 }
 
 /// Registers the credentials that `source` has beyond those of its `experiment`. Call it before the source is stored.
@@ -78,6 +102,20 @@ fn public_names(experiment: &Experiment, runs: &Path) -> String {
             .collect::<Vec<_>>(),
     );
     format!("{names:?}")
+}
+
+/// Learns the cookies that any `response` sets, and the credentials that its body names as such. Every `{{ id }}` of the trial
+/// contains `tag`.
+pub(crate) fn learn_issued(response: &Response, tag: &str) {
+    for cookie in response.set_cookies() {
+        let pair = cookie.split(';').next().and_then(|pair| pair.split_once('='));
+        learn_words(pair.map_or("", |(_, value)| value), tag);
+    }
+    if response.body_len() <= MAX_ISSUING_BYTES
+        && let Ok(body) = response.body()
+    {
+        tally_secrets::learn_named(&body, tag);
+    }
 }
 
 /// Learns the tokens in the `response` to a login, or to another request that issues credentials. Every `{{ id }}` of the

@@ -1,4 +1,4 @@
-//! Masks the tokens of logins in a trial's logs even if Tally is killed.
+//! Masks a trial's logs even if Tally is killed.
 //!
 //! A program may log a token before Tally has received it, so logs are masked when the trial ends. Until then a guard process
 //! is told each token. If its standard input closes, Tally has died, and the guard masks the logs.
@@ -10,7 +10,7 @@ use std::process::Stdio;
 use std::sync::mpsc::Receiver;
 use std::thread::JoinHandle;
 
-use tally_secrets::{Secret, TokenFeed};
+use tally_secrets::TokenFeed;
 use tally_supervisor::child;
 
 use crate::message::{Assignment, helper_command};
@@ -20,7 +20,7 @@ use crate::message::{Assignment, helper_command};
 pub struct LogGuard(Option<(TokenFeed, JoinHandle<()>)>);
 
 impl LogGuard {
-    /// The process starts only when there are both a token and `logs`.
+    /// Starts the guard. `logs` need not exist yet.
     pub fn new(logs: PathBuf) -> Self {
         let (feed, tokens) = TokenFeed::open();
         // Without a guard, the logs are still masked when the trial ends.
@@ -41,17 +41,12 @@ impl Drop for LogGuard {
 
 /// Runs a guard process until the feed of `tokens` ends.
 fn inform_guard(logs: &Path, tokens: &Receiver<String>) -> io::Result<()> {
-    let Some(first) = tokens.iter().find(|_| logs.is_dir()) else {
-        return Ok(());
-    };
     let mut guard = child::spawn(
         helper_command().stderr(Stdio::null()),
-        &(Assignment::Logs(logs.into()), Vec::<Secret>::new()),
+        &(Assignment::Logs(logs.into()), tally_secrets::registered()),
     )?;
     if let Some(input) = &guard.stdin {
-        let _gone = std::iter::once(first)
-            .chain(tokens)
-            .try_for_each(|token| child::send(input, &token));
+        let _gone = tokens.iter().try_for_each(|token| child::send(input, &token));
     }
     guard.kill()?;
     guard.wait().map(drop)

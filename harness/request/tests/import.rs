@@ -486,14 +486,15 @@ fn an_escaped_token_is_decoded_as_a_browser_decodes_it() {
     }
 }
 
-/// Words, numbers and what the user typed stay as they are, and a token without a source is reported.
+/// Words and numbers stay as they are, what the user typed is not taken for issued, and a token without a source is reported.
 #[test]
 fn a_value_that_the_server_did_not_issue_stays() {
     let fields = "user=ann1990x&state=delivered&page=2&_csrf=unseen12345";
     let echo = page(r#"{"user": "ann1990x", "state": "delivered", "page": "2"}"#);
     let first = entry("/?user=ann1990x", &json!({}), &echo);
     let imported = recording(&[first, entry("/", &body(FORM, fields), &json!({}))]).unwrap();
-    assert_eq!(imported.requests[1].request.body.as_ref().unwrap().text(), fields);
+    let sent = fields.replace("ann1990x", "{{ env.RECORDED_USER }}");
+    assert_eq!(imported.requests[1].request.body.as_ref().unwrap().text(), sent);
     assert_eq!(imported.requests[1].stale_tokens, ["_csrf"]);
 }
 
@@ -655,4 +656,29 @@ fn the_default_scheme_applies_to_urls_without_one() {
     );
     assert!(read("curl --proto-default ftp a.example").is_err());
     assert!(read("curl --proto-default $SCHEME a.example").is_err());
+}
+
+#[test]
+fn a_generated_value_becomes_a_variable_under_any_name() {
+    let command = r#"curl 'http://h/hook/T4kq9Zr2Lm8x/3f2b8c1e?state=Wd9Fs2Hq7n&page=2' -H 'X-Door: Gv3Nc6Yb1x' \
+        -H 'X-Request-Id: 9d4a4e6b8a7c' -H 'Content-Type: application/json' \
+        -d '{"user":"ann42@example.com","recovery":"q7Zr4Lm9Xc2V","codes":["Jm2Rz7Lk4w","Hd3Wf6Tg1Y"],"db":"postgres://a:hunter2000@db/x"}'"#;
+    let imported = curl(command, &|_| Err(String::new())).unwrap();
+    let values: Vec<&str> = imported
+        .secrets
+        .iter()
+        .map(|secret| secret.value.as_str())
+        .collect();
+    assert_eq!(
+        values,
+        [
+            "T4kq9Zr2Lm8x",
+            "Wd9Fs2Hq7n",
+            "Gv3Nc6Yb1x",
+            "q7Zr4Lm9Xc2V",
+            "postgres://a:hunter2000@db/x",
+            "Jm2Rz7Lk4w",
+            "Hd3Wf6Tg1Y"
+        ]
+    );
 }

@@ -1,5 +1,7 @@
 //! Hides credentials in errors about input that could not be parsed, and whose secrets are therefore not registered.
 
+use std::ops::Range;
+
 use crate::forms::{is_distinctive, is_word, token_after_scheme};
 use crate::names::{is_credential_field, is_credential_variable, is_key_name};
 use crate::scan::{scan, url_passwords};
@@ -43,20 +45,21 @@ pub fn conceal(message: &str, input: &str) -> String {
 
 /// `text` with `***` for the value of each field that is named like a credential, however short it is.
 pub fn redact(text: &str) -> String {
-    let mut ranges: Vec<_> = scan(text, is_credential)
-        .into_iter()
-        .map(|(_, range)| range)
-        .collect();
-    ranges.sort_by_key(|range| range.start);
-    let (mut redacted, mut copied_until) = (String::new(), 0);
-    for range in ranges {
-        // Overlapping ranges share one `***`.
-        if range.start >= copied_until {
-            redacted.extend([&text[copied_until..range.start], "***"]);
+    let found = scan(text, is_credential).into_iter();
+    hide(text, found.map(|(_, place)| place).collect())
+}
+
+/// `text` with `***` for each of `places`. Those that overlap share one.
+pub(crate) fn hide(text: &str, mut places: Vec<Range<usize>>) -> String {
+    places.sort_by_key(|place| place.start);
+    let (mut hidden, mut copied_until) = (String::new(), 0);
+    for place in places {
+        if place.start >= copied_until {
+            hidden.extend([&text[copied_until..place.start], "***"]);
         }
-        copied_until = copied_until.max(range.end);
+        copied_until = copied_until.max(place.end);
     }
-    redacted + &text[copied_until..]
+    hidden + &text[copied_until..]
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::discover::variable_for;
 use crate::forms::is_distinctive;
 use crate::names::{hints_at_credential, is_container_credential, is_credential_variable, is_setting_name};
 use crate::scan::{is_credential_flag, scan};
-use crate::shape::{is_quantity, without_index};
+use crate::shape::{is_quantity, is_short_and_plain, looks_generated, without_index};
 
 /// The most values that are masked, because each costs time on every record. Known credentials come first.
 const MAX_SECRETS: usize = 1024;
@@ -60,6 +60,19 @@ impl ContainerSecrets {
         if !value.contains(char::is_whitespace) {
             self.add_value(name, value);
         }
+    }
+
+    /// Adds a variable of the user's shell. Most of those are not meant for the service, and name things that reports name too.
+    /// So a value that only lacks the signs of a setting stays readable if it is short and plain, or a sentence.
+    pub(crate) fn add_inherited(&mut self, name: &str, value: &str) {
+        // The colours of `ls` and `grep` would read as hundreds of assignments, and `xterm-256color` as generated.
+        if !name.ends_with("_COLORS") && name != "TERM" {
+            self.add_variable(name, value);
+        }
+        self.doubtful.retain(|(name, value)| {
+            let is_sentence = value.contains(' ') && !looks_generated(value);
+            hints_at_credential(name) || !(is_short_and_plain(value) || is_sentence)
+        });
     }
 
     /// Adds a value such as `USER:PASSWORD:ID` or `USER:PASSWORD@tcp(HOST)`, and its fields.

@@ -156,7 +156,7 @@ fn occurs_in(texts: &[&str], value: &str) -> bool {
 }
 
 /// The names that follow `env.` in templates and checks.
-fn variables(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn variables(text: &str) -> impl Iterator<Item = &str> {
     let rests = text.split("env.").skip(1);
     rests
         .filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '_').next())

@@ -1,13 +1,14 @@
 //! Masks what is left of a secret in quoted text after a regular expression or the service has cut it.
 
-use std::collections::HashSet;
 use std::ops::Range;
+
+use rustc_hash::FxHashSet;
 
 use crate::forms::MIN_PART_BYTES;
 use crate::shape::{is_host, looks_generated};
 
 /// Every run of [`MIN_PART_BYTES`] bytes in the forms of the secrets.
-pub(crate) struct Fragments(HashSet<[u8; MIN_PART_BYTES]>);
+pub(crate) struct Fragments(FxHashSet<[u8; MIN_PART_BYTES]>);
 
 impl Fragments {
     pub(crate) fn new<'a>(forms: impl Iterator<Item = &'a str>) -> Self {
@@ -17,8 +18,8 @@ impl Fragments {
         Self(runs.filter_map(|run| run.try_into().ok()).collect())
     }
 
-    /// `text` with `***` for each fragment that looks generated. A plain one may be there by chance.
-    pub(crate) fn mask(&self, text: &str) -> String {
+    /// The place of each fragment in `text` that looks generated. A plain one may be there by chance.
+    pub(crate) fn find(&self, text: &str) -> Vec<Range<usize>> {
         let mut places: Vec<Range<usize>> = Vec::new();
         let runs = text.as_bytes().windows(MIN_PART_BYTES).enumerate();
         for (at, _) in runs.filter(|(_, run)| self.0.contains(*run)) {
@@ -28,14 +29,8 @@ impl Fragments {
                 _ => places.push(place),
             }
         }
-        let (mut masked, mut copied_until) = (String::new(), 0);
-        for place in places {
-            if looks_generated(&text[place.clone()]) {
-                masked.extend([&text[copied_until..place.start], "***"]);
-                copied_until = place.end;
-            }
-        }
-        masked + &text[copied_until..]
+        places.retain(|place| looks_generated(&text[place.clone()]));
+        places
     }
 }
 
@@ -60,7 +55,10 @@ mod tests {
         for start in 0..token.len() {
             for end in start + MIN_PART_BYTES..=token.len() {
                 let text = format!("\u{e4}{} in production", &token[start..end]);
-                assert_eq!(fragments.mask(&text), "\u{e4}*** in production");
+                assert_eq!(
+                    crate::conceal::hide(&text, fragments.find(&text)),
+                    "\u{e4}*** in production"
+                );
             }
         }
     }

@@ -50,17 +50,18 @@ pub fn write_file(path: &Path, content: Content, bytes: impl AsRef<[u8]>) -> io:
     std::fs::write(path, content.mask(bytes.as_ref()))
 }
 
-/// Masks learned tokens in the logs in `directory`, once their writers have ended. A program may log a token before Tally has
-/// received it, so this cannot happen earlier.
+/// Masks the logs in `directory` like [quoted](crate::quote) text, once their writers have ended. A program may log a token before
+/// Tally has received it, so this cannot happen earlier.
 ///
 /// # Errors
 /// If a log cannot be read or replaced.
 pub fn mask_logs(directory: &Path) -> io::Result<()> {
     /// A longer line is searched in parts, because the search takes many times its size in memory.
     const MAX_LINE_BYTES: usize = 1 << 20;
-    if crate::learned::is_empty() || !directory.is_dir() {
+    if !directory.is_dir() {
         return Ok(());
     }
+    let masker = crate::masker();
     for entry in std::fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()? {
         let (path, metadata) = (entry.path(), entry.metadata()?);
         if !metadata.is_file() {
@@ -72,7 +73,7 @@ pub fn mask_logs(directory: &Path) -> io::Result<()> {
             .split_inclusive(|byte| *byte == b'\n')
             .flat_map(|line| line.chunks(MAX_LINE_BYTES))
         {
-            masked.extend_from_slice(&crate::learned::mask(line));
+            masked.extend(crate::quoted::mask_foreign(line, masker.as_deref()));
         }
         if masked != log {
             let draft = directory.join(".masked.tmp");

@@ -15,13 +15,12 @@ use std::sync::{LazyLock, PoisonError, RwLock};
 use serde_json::Value;
 
 use crate::forms::MIN_PART_BYTES;
-use crate::fragments::is_cut_from;
 use crate::names::{is_credential_field, is_credential_header};
 use crate::shape::{generated_words, is_host, is_short_and_plain, looks_generated};
 use crate::unescape::unescape;
 
 /// A token is stored as blocks of this many letters and digits, so that a long one is also recognised when it is cut.
-const BLOCK_BYTES: usize = 24;
+pub(crate) const BLOCK_BYTES: usize = 24;
 /// The blocks in each of the three generations, which then take about 3 MB each.
 const GENERATION_BLOCKS: usize = 100_000;
 /// The most tokens that are taken from one text.
@@ -96,7 +95,7 @@ impl Tokens {
             .filter(|at| bytes[*at].is_ascii_alphanumeric())
             .collect();
         let letters: Vec<u8> = places.iter().map(|at| bytes[*at]).collect();
-        let is_cut = bytes.ends_with(b"...");
+        let is_cut = bytes.trim_ascii_end().ends_with(b"...");
         let mut found: Vec<Range<usize>> = Vec::new();
         let mut found_until = 0;
         for start in 0..letters.len() {
@@ -105,9 +104,19 @@ impl Tokens {
             };
             let joins_previous = start <= found_until;
             found_until = found_until.max(start + length);
-            let end = places[found_until - 1] + 1;
+            let mut end = places[found_until - 1] + 1;
+            // If a long token was cut within its next block, the rest of the word is a part of it.
+            if length == BLOCK_BYTES {
+                end += bytes[end..]
+                    .iter()
+                    .take(BLOCK_BYTES)
+                    .take_while(|byte| byte.is_ascii_alphanumeric())
+                    .count();
+            }
             match found.last_mut() {
-                Some(previous) if joins_previous && places[start] <= previous.end + 1 => previous.end = end,
+                Some(previous) if joins_previous && places[start] <= previous.end + 1 => {
+                    previous.end = previous.end.max(end)
+                }
                 _ => found.push(places[start]..end),
             }
         }
@@ -143,7 +152,7 @@ impl Tokens {
 }
 
 /// Masks `tokens` in quoted text from now on, except those with `own_id`, which Tally has made up. Returns whether one is new.
-fn learn<'a>(tokens: impl Iterator<Item = &'a str>, own_id: &str) -> bool {
+pub(crate) fn learn<'a>(tokens: impl Iterator<Item = &'a str>, own_id: &str) -> bool {
     let is_foreign = |token: &&str| own_id.is_empty() || !token.contains(own_id);
     let tokens: Vec<&str> = tokens.filter(is_foreign).take(MAX_TOKENS).collect();
     let mut is_new = false;
@@ -244,48 +253,16 @@ fn tokens_of_value(value: &str) -> impl Iterator<Item = &str> {
         .chain(generated_words(value).filter(move |word| Some(*word) != whole))
 }
 
-pub(crate) fn is_empty() -> bool {
-    TOKENS.read().unwrap_or_else(PoisonError::into_inner).0.is_empty()
-}
-
 /// `bytes` with `***` for each learned token.
 pub(crate) fn mask(bytes: &[u8]) -> Cow<'_, [u8]> {
     TOKENS.read().unwrap_or_else(PoisonError::into_inner).mask(bytes)
-}
-
-/// `text` without secrets of any kind, for quoting its first `shown_chars` characters. It may be cut somewhere after those.
-pub fn quote(text: &str, shown_chars: usize) -> Cow<'_, str> {
-    /// A block that begins in the part that is shown ends within this many characters, however it is encoded.
-    const MARGIN: usize = 8 * BLOCK_BYTES;
-    let text = crate::mask(text);
-    let masker = crate::masker();
-    let mut registered = masker.iter().flat_map(|masker| &masker.secrets);
-    if crate::issued::is_fragment(&text) || registered.any(|secret| is_cut_from(&secret.value, &text)) {
-        return "***".into();
-    }
-    if is_empty() && masker.is_none() {
-        return text;
-    }
-    // Masking shortens the text, so the search widens until enough is left.
-    let needed = shown_chars.saturating_add(MARGIN);
-    let mut searched = needed;
-    loop {
-        searched = searched.saturating_mul(2);
-        let start = &text[..text.floor_char_boundary(searched)];
-        let mut masked = String::from_utf8_lossy(&mask(start.as_bytes())).into_owned();
-        if let Some(masker) = &masker {
-            masked = masker.fragments().mask(&masked);
-        }
-        if start.len() == text.len() || masked.chars().count() >= needed {
-            return masked.into();
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::forms::encodings;
+    use crate::quote;
 
     fn masked(tokens: &Tokens, text: &str) -> String {
         String::from_utf8(tokens.mask(text.as_bytes()).into_owned()).unwrap()
@@ -317,6 +294,21 @@ mod tests {
             }
             assert_eq!(masked(&tokens, &format!("t={} ...", &token[..17])), "t=*** ...");
         }
+    }
+
+    #[test]
+    fn a_long_token_that_is_cut_leaves_no_rest() {
+        let token = "q7Zr4Lm9Xc2Vb8Nk5Hd3Wf6Tg1Ys0PjAe4Ru7Mi2";
+        let mut tokens = Tokens::default();
+        tokens.insert(token, GENERATION_BLOCKS);
+        assert_eq!(
+            masked(&tokens, &format!("for {} now", &token[..36])),
+            "for *** now"
+        );
+        assert_eq!(
+            masked(&tokens, &format!("for {}...\n", &token[..12])),
+            "for ***...\n"
+        );
     }
 
     #[test]

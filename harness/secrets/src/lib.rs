@@ -1,14 +1,15 @@
 //! Masks secrets in text that is recorded or shown.
 //!
 //! Before a run, [`discover`] finds the secrets of its experiment and [`register`] makes them known to the whole process;
-//! [`ContainerSecrets`] finds those of containers. All that is stored or printed passes the [`gate`], so a new field or message needs no
-//! care. Only code that truncates or wraps text must call [`mask`] first, because a part of a secret is not recognised.
+//! [`discover_inherited`] and [`ContainerSecrets`] find those of programs and containers. All that is stored or printed passes the
+//! [`gate`], so a new field or message needs no care. Only code that truncates or wraps text must call [`mask`] first, because a part of a secret is not recognised.
 //!
 //! A secret becomes `{{ env.NAME }}`, and an encoded one `{{ env.NAME | base64 }}` or the like. Different texts stay different, so
 //! checkers may compare masked values; masking twice changes nothing.
 //!
-//! Tokens that the service issues are not known in advance. They become `***` in what passes [`quote`], as all text from a
-//! request, a response or a log must.
+//! Text that others wrote may also have tokens that the service issued, parts of secrets, and credentials that Tally never met.
+//! They become `***` in what passes [`quote`], as all text from a request, a response or a log must, and in
+//! [stored logs](gate::mask_logs).
 
 mod automaton;
 mod conceal;
@@ -20,10 +21,13 @@ mod forms;
 mod fragments;
 pub mod gate;
 mod headers;
+mod inherited;
 mod issued;
 mod learned;
 mod masker;
 mod names;
+mod quoted;
+mod recognised;
 mod scan;
 mod shape;
 mod sources;
@@ -43,10 +47,13 @@ pub use feed::TokenFeed;
 pub use forms::is_distinctive;
 use gate::Content;
 pub use headers::{is_harmless_header, is_recordable_header};
+pub use inherited::discover_inherited;
 pub use issued::with_issued;
-pub use learned::{is_secret, learn_body, learn_captured, learn_token, learn_value, learn_words, quote};
+pub use learned::{is_secret, learn_body, learn_captured, learn_token, learn_value, learn_words};
 use masker::{Masker, Words};
 pub use names::{is_credential_field, is_credential_header, is_credential_variable, is_key_name};
+pub use quoted::quote;
+pub use recognised::{has_credential, learn_named};
 pub use shape::looks_generated;
 
 /// A value that must not be recorded or shown.

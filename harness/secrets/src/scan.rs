@@ -93,11 +93,14 @@ pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
 
 /// Whether `name` is a flag whose next argument is a credential.
 pub(crate) fn is_credential_flag(name: &str) -> bool {
+    if !name.starts_with('-') {
+        return false;
+    }
     let flag = name.trim_start_matches('-');
     let is_known = is_credential_field(flag)
         || REDIS_PASSWORD_DIRECTIVES.contains(&flag)
         || FLAG_ENDINGS.iter().any(|ending| name.ends_with(ending));
-    name.starts_with('-') && is_known && !flag.starts_with("no-")
+    is_known && !flag.starts_with("no-")
 }
 
 /// The credential that follows `name`, as in `password=x`, `"token": "x"` or `--password x`. `before` and `rest` are
@@ -140,7 +143,7 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
         return (!password.starts_with("//")).then_some(password);
     }
 
-    if REDIS_PASSWORD_DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
+    if REDIS_PASSWORD_DIRECTIVES.contains(&name) || is_credential_flag(name) {
         let value = after_name.trim_start_matches([' ', '\t', ',', '\n']);
         let is_separated = value.len() < after_name.len();
         let has_value = is_separated && !value.starts_with(['-', '{']);

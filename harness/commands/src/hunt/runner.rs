@@ -130,7 +130,7 @@ impl<'a> Runner<'a> {
             }
         };
         if let Some(service) = experiment.service_mut() {
-            service.folder = self.folder.to_owned();
+            crate::validate::set_folder(service, self.folder.to_owned());
             fingerprint_files(service, &self.output)?;
             // Sites are recorded from the load on, and some are reached only by the first write. The steps of a scenario cannot
             // be judged without a rehearsal, though.

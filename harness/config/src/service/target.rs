@@ -161,6 +161,7 @@ pub(crate) fn read_target(
         loads: Vec::new(),
         checks: Vec::new(),
         folder: PathBuf::new(),
+        originals: Vec::new(),
         outside_base_path: None,
         written_texts: Vec::new(),
         hosts: Vec::new(),

@@ -564,7 +564,7 @@ fn secret_keys(secrets: &[usize], definition: &serde_json::Value, scope: &Scope)
 }
 
 /// The columns that have the name of a credential, or that the load's `definition` sends as one.
-pub(super) fn secret_columns(columns: &[String], definition: &impl serde::Serialize) -> Vec<usize> {
+pub(crate) fn secret_columns(columns: &[String], definition: &impl serde::Serialize) -> Vec<usize> {
     if columns.is_empty() {
         return Vec::new();
     }

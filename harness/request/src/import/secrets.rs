@@ -1,12 +1,16 @@
 //! Keeps session values and secrets out of imported requests. A value that the server *issued* in an earlier response becomes
-//! a placeholder for the fresh value; any other credential becomes `{{ env.NAME }}`.
+//! a placeholder for the fresh value; any other credential, and any other value that looks generated,
+//! becomes `{{ env.NAME }}`.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
 use regex::Regex;
-use tally_secrets::{is_credential_field, is_credential_header, is_key_name, looks_generated};
+use tally_secrets::{
+    has_credential, is_credential_field, is_credential_header, is_harmless_header, is_key_name,
+    looks_generated,
+};
 
 use super::issued::{Issued, is_csrf_token_name};
 use super::text::Text;
@@ -38,12 +42,17 @@ type Pattern = LazyLock<Option<Regex>>;
 /// Matches `"name": "value"`.
 static JSON: Pattern =
     LazyLock::new(|| Regex::new(r#""([A-Za-z0-9_.-]{1,60})"\s*:\s*"((?:[^"\\]|\\.)+)""#).ok());
+/// Matches a string without spaces that ends an element of an array, or a field whose name [`JSON`] does not match.
+static JSON_ELEMENT: Pattern = LazyLock::new(|| Regex::new(r#"()"([A-Za-z0-9+/=_.~-]{8,})"\s*[,\]}]"#).ok());
 /// Matches `<name attribute="x">value</`.
 static XML: Pattern =
     LazyLock::new(|| Regex::new(r"<([A-Za-z0-9_.:-]{2,60})(?:\s[^<>]*[^<>/])?>([^<]+)</").ok());
 /// Matches `; name="name"`, any further headers of the part, a blank line, and the first line of the value.
 static MULTIPART: Pattern =
     LazyLock::new(|| Regex::new(r#"; *name="([^"\r\n]+)"(?:\r?\n[^\r\n]+)*\r?\n\r?\n([^\r\n]+)"#).ok());
+
+/// A body that is only one word is taken for a token from this length on.
+const MIN_BARE_TOKEN_BYTES: usize = 20;
 
 /// Headers that describe the client or its cache, so that their values are never the session's.
 const DESCRIPTIVE_HEADER_PREFIXES: [&str; 8] = [
@@ -56,6 +65,21 @@ const DESCRIPTIVE_HEADER_PREFIXES: [&str; 8] = [
     "if-none-match",
     "if-modified-since",
 ];
+
+/// Whether a `value` may be a secret, although its name does not say so. Sentences, addresses and documents count only if
+/// they have a credential in them.
+fn may_be_secret(value: &str) -> bool {
+    let is_token = value
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "+/=_.~-".contains(c));
+    is_token && looks_generated(value) || has_credential(value)
+}
+
+/// Whether a segment of a path may be a secret, as that of a webhook is. Ids and the names of assets have one case, or a dot.
+fn is_secret_segment(segment: &str) -> bool {
+    let has_both_cases = segment.contains(char::is_lowercase) && segment.contains(char::is_uppercase);
+    has_credential(segment) || has_both_cases && !segment.contains('.') && may_be_secret(segment)
+}
 
 /// The secrets found in a file.
 #[derive(Debug, Default)]
@@ -156,6 +180,9 @@ impl Secrets {
         }
         if is_csrf_token_name(name) {
             self.stale_tokens.push(name.to_owned());
+        } else if may_be_secret(value) {
+            // Without the prefix, a field such as `user` or `path` would silently take its value from the shell.
+            return Some(self.environment_variable(&format!("recorded_{name}"), place, value));
         }
         None
     }
@@ -166,7 +193,11 @@ impl Secrets {
             name,
             value,
             is_credential_field(name),
-            format!("`{name}` in {place}"),
+            if name.is_empty() {
+                format!("a value in {place}")
+            } else {
+                format!("`{name}` in {place}")
+            },
         )
     }
 
@@ -187,7 +218,11 @@ impl Secrets {
         if is_descriptive && !is_credential {
             return value;
         }
-        let replaced = self.replacement(name, text, is_credential, place);
+        let replaced = if is_harmless_header(name) && !is_credential {
+            self.issued_placeholder(name, text, is_credential)
+        } else {
+            self.replacement(name, text, is_credential, place)
+        };
         replaced.unwrap_or(value)
     }
 
@@ -239,8 +274,13 @@ impl Secrets {
         let mut text = Text::default();
         for (number, segment) in path.split('/').enumerate() {
             text.push_str(if number > 0 { "/" } else { "" });
-            let placeholder =
-                self.issued_placeholder("", &url_decode(segment), /* is_credential */ false);
+            let decoded = url_decode(segment);
+            let placeholder = self
+                .issued_placeholder("", &decoded, /* is_credential */ false)
+                .or_else(|| {
+                    is_secret_segment(&decoded)
+                        .then(|| self.environment_variable("recorded_segment", "a path".to_owned(), &decoded))
+                });
             text.append(placeholder.unwrap_or_else(|| segment.into()));
         }
         text
@@ -286,7 +326,7 @@ impl Secrets {
             if content_type.starts_with("multipart/") {
                 self.replace_matches(text, &MULTIPART, |value| Some(value.to_owned()))
             } else if content_type.contains("json") || guess == Some(Within::Json) {
-                self.replace_matches(text, &JSON, |value| {
+                let decode = |value: &str| {
                     let decoded: String = serde_json::from_str(&format!("\"{value}\"")).ok()?;
                     let needs_escapes = decoded.contains(|c| matches!(c, '"' | '\\' | ..' '));
                     Some(if needs_escapes && escaping == Within::Text {
@@ -294,7 +334,9 @@ impl Secrets {
                     } else {
                         decoded
                     })
-                })
+                };
+                let named = self.replace_matches(text, &JSON, decode);
+                named.flat_map(|text| self.replace_matches(text, &JSON_ELEMENT, decode))
             } else if guess == Some(Within::Xml) {
                 self.replace_matches(text, &XML, |value| {
                     let decoded = html_decode(value);
@@ -307,6 +349,9 @@ impl Secrets {
                 })
             } else if content_type.starts_with("application/x-www-form-urlencoded") {
                 self.replace_in_form(text, "a form")
+            } else if text.len() >= MIN_BARE_TOKEN_BYTES || has_credential(text) {
+                self.field_replacement("", text, "a body")
+                    .unwrap_or_else(|| text.into())
             } else {
                 text.into()
             }

@@ -1,5 +1,6 @@
 //! Runs one experiment from its file to its verdict: run directory, trials, checks, expectations, report.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tally_config::{COPIES, Experiment, Plan};
@@ -153,11 +154,26 @@ fn create_run_directory(
         run.write_text(Document::Repro, &script)?;
         run.write_json(Document::Footprint, &settings.footprint(experiment))?;
         if let Some(service) = experiment.requested_service() {
-            let files_to_copy = service
+            let named = service
                 .files()
-                .filter(|file| !launcher.may_hold_secrets(service, file));
-            let files_to_copy = files_to_copy.map(|file| service.file(file));
-            run.copy_files(COPIES, files_to_copy.chain(tally_load::files_of_rows(service)))?;
+                .map(|file| (service.file(file), launcher.may_hold_secrets(service, file)));
+            let of_rows = tally_load::files_of_rows(service)
+                .into_iter()
+                .map(|path| (path, false));
+            // Several loads may name one file. A pipe must not be read here.
+            let files: BTreeMap<_, _> = named.chain(of_rows).filter(|(path, _)| path.is_file()).collect();
+            let (mut copied, mut originals) = (Vec::new(), Vec::new());
+            for (path, may_hold_secrets) in files {
+                if may_hold_secrets || tally_load::holds_secrets(service, &path) {
+                    originals.push(std::path::absolute(&path).unwrap_or(path).display().to_string());
+                } else {
+                    copied.push(path);
+                }
+            }
+            run.copy_files(COPIES, copied.into_iter())?;
+            if !originals.is_empty() {
+                run.write_json(Document::Originals, &originals)?;
+            }
         }
         Ok(run)
     });

@@ -55,10 +55,15 @@ impl TrialRun<'_> {
         let _log_guard = self
             .experiment
             .service()
+            // Nothing logs for a bare URL.
+            .filter(|service| {
+                *service.kind() != tally_config::TargetKind::URL
+                    || tally_load::starts_processes(self.experiment)
+            })
             .map(|_| tally_load::LogGuard::new(directory.join("logs")));
         let Ended { result, mut cleanup } = target.run(&trial);
         if let Err(error) = tally_secrets::gate::mask_logs(&directory.join("logs")) {
-            trial.event(&format!("the logs may still hold the tokens of logins: {error}"));
+            trial.event(&format!("the logs may still hold credentials: {error}"));
         }
         if let Some(stop) = watch.stop_reason() {
             trial.event(&stop.sentence());
