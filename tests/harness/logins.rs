@@ -1,8 +1,6 @@
-//! A login that expires is renewed, in whichever way the service shows it, and the sign-in page is never a success.
+//! A login that expires is renewed, in whichever way the service shows it, and a redirect that no check accepts is never a success.
 
-mod laws;
 mod logs;
-mod page_names;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,7 +16,7 @@ type Denial = (&'static str, &'static str);
 const DENIALS: [Denial; 4] = [
     ("401 No", ""),
     ("403 No", ""),
-    ("302 Found", "Location: /accounts/login/?next=/\r\n"),
+    ("302 Found", "Location: /welcome?next=/\r\n"),
     (
         "303 See",
         "Location: /id/auth?client_id=shop&response_type=code\r\n",
@@ -33,8 +31,12 @@ struct Shop {
     notes: BTreeMap<String, String>,
 }
 
-/// A shop whose sessions last for `requests`. Its sign-in page has the same words as its other pages.
+/// A shop whose sessions last for `requests`. It states a lifetime so short that it covers any of them.
 fn shop(denial: Denial, requests: u32) -> MockServer {
+    shop_that_states(r#"{"expires_in": 1}"#, denial, requests)
+}
+
+fn shop_that_states(lifetime: &'static str, denial: Denial, requests: u32) -> MockServer {
     let shop = Mutex::new(Shop::default());
     MockServer::on("127.0.0.1:0", move |request| {
         let (method, target, body) = parts(request);
@@ -44,7 +46,7 @@ fn shop(denial: Denial, requests: u32) -> MockServer {
         } else if target == "/enter" {
             sessions.push(requests);
             let cookie = format!("Set-Cookie: session={}; Path=/\r\n", sessions.len() - 1);
-            return response("200 OK", &cookie, b"");
+            return response("200 OK", &cookie, lifetime.as_bytes());
         }
 
         let session = line(request, "Cookie: session=").parse::<usize>();
@@ -62,36 +64,64 @@ fn shop(denial: Denial, requests: u32) -> MockServer {
     })
 }
 
+fn expired_logins(sandbox: &Sandbox) -> u64 {
+    let results = std::fs::read(sandbox.path("runs/latest/results.json")).unwrap();
+    let results: serde_json::Value = serde_json::from_slice(&results).unwrap();
+    let counts = &results["trials"][0]["summary"]["windows"][0]["counts"];
+    counts["session_expired"].as_u64().unwrap_or(0)
+}
+
 #[test]
-fn an_expired_login_is_renewed_and_its_step_repeated() {
+fn an_expired_login_is_renewed_and_its_step_repeated_if_that_is_safe() {
     let steps = [
         "request = 'GET /account'",
-        "steps = [{ request = 'GET /account', check = \"body contains 'Shop'\", capture.word = \"regex('Shop')\" }]",
+        "steps = [{ request = 'GET /account', capture.word = \"regex('Shop')\" }]",
         "steps = [{ request = 'POST /account', check = \"body contains 'your'\" }]",
     ];
     let cases = DENIALS
         .into_iter()
         .flat_map(|denial| steps.map(|steps| (denial, steps)));
     in_turns(cases.enumerate(), |(index, (denial, steps))| {
-        let server = shop(denial, 3);
+        let (sandbox, server) = (Sandbox::new(), shop(denial, 3));
         let redirects = format!("target.redirects={}", index % 2);
         let flags = [UNHURRIED, &["--set", &redirects]].concat();
-        let done = run(
-            &Sandbox::new(),
-            &server,
-            &format!("iterations = 9\n{LOGIN}\n{steps}"),
-            &flags,
+        let load = format!("iterations = 9\n{LOGIN}\n{steps}");
+        run(&sandbox, &server, &load, &flags).expect_of_run(0);
+        assert_eq!(expired_logins(&sandbox), 2, "{denial:?} {steps}");
+
+        let counts = ["/enter", "/account"].map(|path| targets(&server, path).len());
+        let is_repeated = steps.contains("GET") || denial.1.is_empty();
+        assert_eq!(
+            counts,
+            [3, if is_repeated { 11 } else { 9 }],
+            "{denial:?} {steps}"
         );
-        says(
-            &done.expect_of_run(0),
-            "without 2 expired sessions; see `relogin`",
-        );
-        let counts = ["/enter", "/account"]
-            .map(|path| targets(&server, "/").iter().filter(|own| *own == path).count());
-        let probes = if denial == DENIALS[0] { 1 + 2 } else { 3 + 2 };
-        let with_old_logins = if steps.contains("GET") { 2 } else { 0 };
-        assert_eq!(counts, [3, 11 + probes + with_old_logins], "{denial:?} {steps}");
     });
+}
+
+#[test]
+fn a_login_that_ends_before_its_time_fails_the_run_which_names_session() {
+    let statements = [("", ""), (r#"{"expires_in": 600}"#, ""), ("", "session = '10m'")];
+    in_turns(
+        DENIALS.into_iter().zip(statements.into_iter().cycle()),
+        |(denial, (lifetime, key))| {
+            let sandbox = Sandbox::new();
+            let load = format!("iterations = 9\n{key}\n{LOGIN}\nrequest = 'GET /account'");
+            let done =
+                run(&sandbox, &shop_that_states(lifetime, denial, 3), &load, UNHURRIED).expect_of_run(1);
+            says(&done, "a new login cured 2 denial(s) of the load `shop`");
+            says(&done, "with `session`");
+            assert_eq!(expired_logins(&sandbox), 0);
+        },
+    );
+}
+
+#[test]
+fn session_excuses_the_denial_of_an_older_login() {
+    let sandbox = Sandbox::new();
+    let load = format!("iterations = 4\nthink = '5ms'\nsession = '10ms'\n{LOGIN}\nrequest = 'GET /account'");
+    run(&sandbox, &shop_that_states("", DENIALS[0], 3), &load, UNHURRIED).expect_of_run(0);
+    assert_eq!(expired_logins(&sandbox), 1);
 }
 
 #[test]
@@ -101,129 +131,76 @@ fn a_read_back_renews_its_login_too() {
             "iterations = 12\n{LOGIN}\nsteps = [{{ request = 'POST /notes/{{{{ id }}}}', body = '{{{{ id }}}}', effect = 'write' }}]\n\
              [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /notes/{{{{ id }}}}'\nthat = 'body == id'"
         );
-        let done = run(&Sandbox::new(), &shop(denial, 8), &load, UNHURRIED);
-        says(&done.expect_of_run(0), "without 1 expired sessions");
+        let sandbox = Sandbox::new();
+        run(&sandbox, &shop(denial, 8), &load, UNHURRIED).expect_of_run(0);
+        assert_eq!(expired_logins(&sandbox), 1);
     });
 }
 
 #[test]
-fn a_user_that_stays_turned_away_fails_the_run() {
+fn a_user_that_stays_turned_away_never_passes() {
     let cases = DENIALS
         .into_iter()
         .flat_map(|denial| ["", LOGIN].map(|login| (denial, login)));
     in_turns(cases, |(denial, login)| {
         let load = format!("iterations = 4\n{login}\nrequest = 'GET /account'");
-        let done = run(&Sandbox::new(), &shop(denial, 0), &load, UNHURRIED).expect_of_run(1);
-        says(
-            &done,
-            if denial.1.is_empty() {
-                &denial.0[..3]
-            } else {
-                "SIGN_IN"
-            },
-        );
+        let done = run(&Sandbox::new(), &shop(denial, 0), &load, UNHURRIED);
+        if denial.1.is_empty() {
+            says(&done.expect_of_run(1), &denial.0[..3]);
+        } else {
+            says(&done.expect_of_run(3), "check `response.url contains '/");
+        }
     });
 }
 
 #[test]
-fn a_step_that_is_always_forbidden_costs_one_login() {
-    let server = shop(("403 No", ""), 100);
-    let load =
-        format!("iterations = 5\n{LOGIN}\nsteps = [{{ request = '/account' }}, {{ request = '/admin' }}]");
-    run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(1);
-    assert_eq!(
-        ["/enter", "/admin"].map(|path| targets(&server, path).len()),
-        [2, 9]
-    );
-}
-
-#[test]
-fn a_step_may_be_meant_to_end_at_the_sign_in_page() {
+fn only_a_check_that_tells_pages_apart_accepts_a_redirect() {
+    const STATUS: &str = "redirects = 0, check = 'status == 302'";
+    const CAPTURE: &str = "capture.word = \"regex('please')\"";
+    // The keys of a step that is always redirected, the login, and the exit code.
     let cases = [
-        "steps = [{ request = 'POST /logout' }, { request = '/account', check = \"body contains 'sign in'\" }]",
-        "steps = [{ request = 'POST /join', redirects = 0, check = \"status == 302 && header('location') contains 'login'\" }]",
-        "request = '/account'\ncheck = \"response.url contains 'login'\"",
-        "steps = [{ request = '/account', capture.word = \"regex('please')\" }]",
-        "steps = [{ request = '/account' }, { request = 'POST /accounts/login/?next=/' }]",
-        "request = 'POST /logout'",
+        ("check = \"body contains 'sign in'\"", LOGIN, 0),
+        ("check = \"response.url contains 'welcome'\"", LOGIN, 0),
+        (
+            "redirects = 0, check = \"header('location') contains 'welcome'\"",
+            LOGIN,
+            0,
+        ),
+        ("check = \"body contains 'your'\"", LOGIN, 1),
+        ("check = \"header('content-length') && status == 200\"", "", 3),
+        ("redirects = 0", "", 3),
+        (STATUS, "", 0),
+        (STATUS, LOGIN, 3),
+        (CAPTURE, "", 0),
+        (CAPTURE, LOGIN, 3),
     ];
-    in_turns(cases, |keys| {
-        let load = format!("iterations = 2\n{keys}");
-        run(&Sandbox::new(), &shop(DENIALS[2], 0), &load, UNHURRIED).expect_of_run(0);
-    });
-}
-
-#[test]
-fn a_check_of_the_body_outranks_the_url_of_the_page() {
-    let (orders, form) = (
-        "check = \"body contains 'orders'\"",
-        "check = \"body contains 'sign in'\"",
-    );
-    // The login, whether it works, the request, its check, and the exit code.
-    let cases = [
-        (LOGIN, true, "/me", orders, 0),
-        (LOGIN, false, "/me", orders, 1),
-        (LOGIN, true, "/me", "", 3),
-        (LOGIN, true, "/admin", form, 0),
-        ("", true, "/admin", form, 0),
-        ("", true, "/admin", orders, 1),
-    ];
-    in_turns(cases, |(login, works, path, check, exit)| {
-        let server = MockServer::on("127.0.0.1:0", move |request| match parts(request) {
-            ("POST", ..) => response("200 OK", "Set-Cookie: session=1\r\n", b""),
-            (_, "/me", _) => response("302 Found", "Location: /enter\r\n", b""),
-            (_, "/admin", _) => response("302 Found", "Location: /login\r\n", b""),
-            (_, "/enter", _) if works && request.contains("session=1") => reply(200, "your orders"),
-            _ => reply(200, "please sign in"),
-        });
-        let load = format!("iterations = 4\n{login}\n[[load.steps]]\nrequest = '{path}'\n{check}");
+    in_turns(cases, |(keys, login, exit)| {
         let sandbox = Sandbox::new();
-        run(&sandbox, &server, &load, UNHURRIED).expect_of_run(exit);
+        let load = format!("iterations = 4\n{login}\nsteps = [{{ request = 'POST /account', {keys} }}]");
+        run(&sandbox, &shop_that_states("", DENIALS[2], 0), &load, UNHURRIED).expect_of_run(exit);
         sandbox.tally(&["check", "latest"]).expect(exit);
     });
 }
 
 #[test]
-fn arrivals_use_every_account_and_name_the_key_that_reuses_users() {
-    let cases = [
-        ("", true, true),
-        ("reuse_users = false", true, false),
-        ("reuse_users = true", false, false),
-    ];
-    in_turns(cases, |(key, uses_all, names_key)| {
-        let (sandbox, server) = (Sandbox::new(), shop(DENIALS[0], 100));
-        sandbox.write("accounts.csv", "name\na\nb\nc\nd\ne\nf\ng\nh\n");
-        let load = format!(
-            "rate = '5/s'\niterations = 8\ndata = 'accounts.csv'\n{key}\n{LOGIN}\nrequest = '/{{{{ row.name }}}}'"
-        );
-        let done = run(&sandbox, &server, &load, UNHURRIED).expect_of_run(0);
-        assert_eq!(targets(&server, "/enter").len() == 8, uses_all, "{key}");
-        assert_eq!(done.out.contains("reuse_users"), names_key, "{}", done.out);
-    });
-}
-
-#[test]
-fn no_check_that_another_page_could_pass_makes_the_sign_in_page_a_success() {
-    let steps = [
-        "request = '/account', check = \"header('content-length')\"",
-        "request = 'POST /account', redirects = 0, check = 'status == 302'",
-    ];
-    let cases = steps
-        .into_iter()
-        .flat_map(|step| [(step, "", 3), (step, LOGIN, 1)]);
-    in_turns(cases, |(step, login, exit)| {
-        let load = format!("iterations = 4\n{login}\nsteps = [{{ {step} }}]");
-        let done = run(&Sandbox::new(), &shop(DENIALS[2], 0), &load, UNHURRIED).expect_of_run(exit);
-        says(&done, "`response.url`");
-    });
+fn arrivals_use_every_account() {
+    let (sandbox, server) = (Sandbox::new(), shop(DENIALS[0], 100));
+    sandbox.write("accounts.csv", "name\na\nb\nc\nd\ne\n");
+    let load = format!(
+        "rate = '5/s'\niterations = 5\ndata = 'accounts.csv'\n{LOGIN}\nrequest = '/{{{{ row.name }}}}'"
+    );
+    run(&sandbox, &server, &load, UNHURRIED).expect_of_run(0);
+    assert_eq!(targets(&server, "/enter").len(), 5);
 }
 
 #[test]
 fn a_step_follows_as_many_redirects_as_it_says() {
     for (of_target, of_step) in [(0, 1), (1, 0)] {
         let server = shop(("303 See", "Location: /next?\r\n"), 0);
-        let step = format!("{{ request = '/account', redirects = {of_step} }}");
-        let load = format!("iterations = 1\nsetup = {step}\nsteps = [{step}, {{ request = '/account' }}]");
+        let step = format!("{{ request = '/account', redirects = {of_step}, check = 'size >= 0' }}");
+        let load = format!(
+            "iterations = 1\nsetup = {step}\nsteps = [{step}, {{ request = '/account', check = 'size >= 0' }}]"
+        );
         let redirects = format!("target.redirects={of_target}");
         run(
             &Sandbox::new(),

@@ -23,7 +23,7 @@ data = "users.csv"
 headers.authorization = "Bearer {{ key }}"
 login = { request = "POST /token", form.password = "{{ row.password }}", capture.key = "json('$.key')" }
 steps = [
-  { name = "Read item", request = "/old", check = "status == 200", capture.item = "json('$.id')" },
+  { name = "Read item", request = "/old", check = "status == 200 && json('$.id')", capture.item = "json('$.id')" },
   { if = "item == 8", request = "POST /order" },
 ]
 [[fault]]

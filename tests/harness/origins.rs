@@ -88,8 +88,8 @@ fn leading_to(other: &MockServer) -> MockServer {
 }
 
 const LED_AWAY: [&str; 3] = [
-    "rate = '2/s'\nrequest = 'PUT /away'\nbody = 'content'",
-    "iterations = 2\nsteps = [{ request = 'PUT /away', body = 'content', headers.x-key = 'private' }]",
+    "rate = '2/s'\nrequest = 'PUT /away'\nbody = 'content'\ncheck = \"response.url contains '/file'\"",
+    "iterations = 2\nsteps = [{ request = 'PUT /away', body = 'content', check = \"response.url contains '/file'\", headers.x-key = 'private' }]",
     "iterations = 2\nsteps = [{ request = '/link', capture.link = 'body' }, \
      { set.url = '{{ link }}', set.token = 'private', request = 'PUT {{ url }}', body = 'content', \
      headers = { x-api-key = 'private', x-pass = '{{ token }}', x-from = 'private {{ cookie.from }}', x-meta = 'public' } }]",

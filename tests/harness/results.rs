@@ -75,8 +75,7 @@ fn an_endpoint_that_fails_is_named_in_every_format() {
         &[
             &url,
             "No request succeeded for `browse`, GET /broken (6 sent, status 500) and `shopper.pay`",
-            "6 got a redirect",
-            "302 redirect (6)",
+            "REDIRECTED (6)",
             "requests/s",
             "p95",
         ],
@@ -131,6 +130,8 @@ fn a_redirect_that_is_followed_is_counted_with_its_bytes() {
             "-v",
             &format!("{url}/old"),
             "-L",
+            "--check",
+            "body == 'fine'",
             "--rate",
             "5/s",
             "--for",

@@ -60,7 +60,7 @@ fn correctness(sandbox: &Sandbox) -> Value {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Quirk {
     None,
-    /// A token is good for seven requests, and then gets 401.
+    /// A token is good for seven requests, and then gets 401. Its stated lifetime is so short that it covers this.
     TokensExpire,
     /// Tokens expire when the read-back begins, and the items then seem not to exist.
     HidesItems,
@@ -86,7 +86,13 @@ fn store(quirk: Quirk) -> MockServer {
         let ((method, target, body), (tokens, items, last)) = (parts(request), &mut *state.lock().unwrap());
         if target == "/token" {
             tokens.push((body.to_owned(), 0));
-            return reply(200, &format!(r#"{{"token": "hush-hush-{}"}}"#, tokens.len() - 1));
+            return reply(
+                200,
+                &format!(
+                    r#"{{"token": "hush-hush-{}", "expires_in": 1}}"#,
+                    tokens.len() - 1
+                ),
+            );
         }
         let Ok(token) = line(request, "x-pass: hush-hush-").parse::<usize>() else {
             return reply(401, "");

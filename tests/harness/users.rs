@@ -296,7 +296,9 @@ fn an_arrival_keeps_the_cookies_of_its_redirects_and_of_no_other() {
                 ),
             }
         });
-        let load = format!("rate = '5/s'\nrequest = '/first?n={{{{ n }}}}'\n{keys}");
+        let load = format!(
+            "rate = '5/s'\nrequest = '/first?n={{{{ n }}}}'\ncheck = \"response.url contains '/then'\"\n{keys}"
+        );
         run(&Sandbox::new(), &server, &load, &[]).expect_of_run(0);
         assert_eq!(targets(&server, "/then").len(), 5);
     }

@@ -183,7 +183,7 @@ fn an_error_response_fails_a_check_about_the_status_and_no_other() {
 }
 
 #[test]
-fn a_401_that_leads_to_a_new_login_fails_no_check() {
+fn a_401_after_the_stated_lifetime_fails_no_check() {
     let count = AtomicU32::new(0);
     let logins = AtomicU32::new(0);
     let expiring = server(move |_, target, _| {
@@ -194,7 +194,7 @@ fn a_401_that_leads_to_a_new_login_fails_no_check() {
             && logins.load(Ordering::Relaxed) == 1;
         status(if has_expired { 401 } else { 200 })
     });
-    let keys = "login = [{ request = 'POST /login' }]\nsteps = [{ request = 'GET /orders', check = 'status == 200' }]";
+    let keys = "session = '1ms'\nlogin = [{ request = 'POST /login', think = '1ms' }]\nsteps = [{ request = 'GET /orders', check = 'status == 200' }]";
     let done = run(&Sandbox::new(), &scenario(&expiring, keys)).expect_of_run(0);
     assert!(done.out.contains("status 401: 1"), "{}", done.out);
 }

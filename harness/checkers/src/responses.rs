@@ -220,7 +220,7 @@ impl Responses {
 
     /// How many steps of scenarios succeeded, the first that did not, and the error responses that are no violation.
     fn coverage(&self, contract: &Contract) -> Vec<Coverage> {
-        const FAILING: &str = "check the causes of its errors; if its status is intended, expect it with a `check`, and a sign-in page with one of `response.url`";
+        const FAILING: &str = "check the causes of its errors; if its status is intended, expect it with a `check`, and a redirect with one of `response.url`";
         const UNREACHED: &str = "it was never reached: check its `if` or `chance`, or lengthen the measure phase; `optional = true` allows this";
 
         let mut measured = 0;

@@ -12,7 +12,7 @@ pub enum Purpose {
     Rehearsal,
     /// To see whether an outage ends after the load.
     Recovery,
-    /// To see whether a login has expired, or whether a page is the sign-in page.
+    /// Only in older histories: to see whether a login has expired.
     Expiry,
 }
 

@@ -109,7 +109,7 @@ pub use metric::{
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::{COMPARISONS, utc_time};
 pub use op::{
-    Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, SIGN_IN, STREAM_SAMPLES, Timing,
+    Cause, Completion, Observed, Op, Outcome, REDIRECTED, RegisterOp, RequestRecord, STREAM_SAMPLES, Timing,
     Transcript, group_sample,
 };
 pub use outage::{Lapse, Outage};

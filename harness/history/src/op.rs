@@ -23,8 +23,10 @@ pub fn group_sample(group: &str) -> String {
     format!("group.{group}")
 }
 
-/// The [code](Completion::code) of a request that was redirected to a sign-in page.
-pub const SIGN_IN: &str = "SIGN_IN";
+/// The [code](Completion::code) of a request with a redirect that no check accepts.
+pub const REDIRECTED: &str = "REDIRECTED";
+/// What older histories have for some of those.
+const SIGN_IN: &str = "SIGN_IN";
 
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -204,7 +206,7 @@ pub struct Completion {
     /// Whether the response passed each of its checks, in the order of the contract; none for one that was not evaluated. Empty if
     /// it passed them all, or if there is no response.
     pub checks: Vec<Option<bool>>,
-    /// The response [denies access](Self::is_denial) to a login that may have expired, so the user logs in again.
+    /// The response [denies access](Self::is_denial) to a login that a fault or its stated lifetime may have ended.
     pub session_expired: bool,
     /// The result of a read of a key; none if the response does not show one.
     pub observed: Option<Observed>,
@@ -288,10 +290,11 @@ impl Completion {
     }
 
     /// Whether it failed in one of the ways in which services turn away a user whose login has expired: with a 401, a 403, or a
-    /// redirect to a sign-in page.
+    /// redirect that no check accepts.
     pub fn is_denial(&self) -> bool {
         let denies = |status: Status| status.is_unauthenticated() || status.is_forbidden();
-        self.cause.is_some() && (self.status.is_some_and(denies) || self.code.as_deref() == Some(SIGN_IN))
+        self.cause.is_some()
+            && (self.status.is_some_and(denies) || matches!(self.code.as_deref(), Some(REDIRECTED | SIGN_IN)))
     }
 
     /// Whether the service confirmed that the request took effect.

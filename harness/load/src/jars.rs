@@ -4,6 +4,7 @@
 //! but its own.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Hop, Origins, RedirectCookies, Response};
@@ -92,6 +93,12 @@ impl Jars {
                     .store_borrowed(header, request, is_secure, &origin.to_string());
             }
         }
+    }
+
+    /// [`CookieJar::with_time_left`] of all jars, each with the index of its jar.
+    pub(crate) fn with_time_left(&self) -> impl Iterator<Item = (usize, (&str, &str, Option<Duration>))> {
+        let jars = self.0.iter().flat_map(|jars| jars.iter().enumerate());
+        jars.flat_map(|(index, jar)| jar.with_time_left().map(move |cookie| (index, cookie)))
     }
 
     /// The values of all cookies.

@@ -2,7 +2,6 @@
 //!
 //! A target creates a [`ServiceClient`] with the addresses of its nodes.
 
-mod access;
 pub mod address;
 mod agent;
 mod body_files;
@@ -11,6 +10,7 @@ mod client;
 mod contract;
 mod credential_names;
 pub mod driver;
+mod early_expiry;
 mod empty_reply;
 mod inputs;
 mod jars;
@@ -38,7 +38,6 @@ mod secret_files;
 mod secrets;
 mod sender;
 mod shutdowns;
-mod sign_in;
 mod stream;
 pub mod trace;
 mod transcript;
@@ -60,7 +59,7 @@ pub use read_back::Reader;
 pub use recorder::Recorder;
 pub use requests::{BoundLoads, RequestPosition, flawed};
 pub use routing::{RoutingTable, TargetNode};
-pub use scenario::iterate::iterate;
+pub use scenario::iterate::{iterate, iterate_while};
 pub use schema::keep_imports;
 pub use secret_files::holds_secrets;
 pub use secrets::{register_secrets, register_unused_secrets, starts_processes};

@@ -13,15 +13,14 @@ use tally_agents::{Data, SealingKey};
 use tally_clients::{Limits, Options, Origins};
 use tally_config::Share;
 use tally_core::{Context, Silent};
-use tally_history::{
-    CARRIERS, Cause, Contract, ExtraRequest, FINAL_READS, FaultRecord, Line, Purpose, Timeline,
-};
+use tally_history::{CARRIERS, Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
 use tally_trial::{Figures, LaneReport, Load, Trial, TrialError};
 
 use crate::agent;
 use crate::carriers::CarrierCounts;
 use crate::client::ServiceClient;
 use crate::contract::{contract, initial_state, outage_timeout};
+use crate::early_expiry::EarlyExpiries;
 use crate::lane::Numbers;
 use crate::model::{ModelLoad, read_final_state};
 use crate::outcome::Completed;
@@ -71,7 +70,7 @@ impl ServiceClient<'_> {
             limits: self.probe.options().limits,
             recorder: Recorder::new(self.trial.writer()?.clone()),
             started: AtomicU64::new(0),
-            denied_probes: AtomicU64::new(0),
+            early_expiries: EarlyExpiries::default(),
             contract: self.contract(),
             teardown_failures: OnceLock::new(),
             role_conflict_warning: OnceLock::new(),
@@ -109,8 +108,7 @@ struct ServiceLoad<'a> {
     contract: Contract,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
-    /// The started requests that only confirmed a denied login. They count in no figure.
-    denied_probes: AtomicU64,
+    early_expiries: EarlyExpiries,
     /// The failures of the scenarios' teardown, once that has run.
     teardown_failures: OnceLock<Vec<String>>,
     /// The warning that two nodes claimed the followed role during the read-back.
@@ -185,26 +183,9 @@ impl ServiceLoad<'_> {
         }
     }
 
-    fn counted_starts(&self) -> u64 {
-        let all = self.started.load(Ordering::Relaxed);
-        all.saturating_sub(self.denied_probes.load(Ordering::Relaxed))
-    }
-
-    fn record_denied_probe(&self, completed: Completed) {
-        self.unused.mark_used(completed.position);
-        self.denied_probes.fetch_add(1, Ordering::Relaxed);
-        let extra = ExtraRequest {
-            purpose: Purpose::Expiry,
-            request: completed.record,
-        };
-        self.trial.write(|writer| writer.extra_request(&extra));
-    }
-
     fn record(&self, completed: Completed) {
         self.carriers.add(&self.client.loads, &completed);
-        if completed.is_denied_probe {
-            return self.record_denied_probe(completed);
-        }
+        self.early_expiries.add(&completed);
         self.observe(&completed);
         let went_to_target = !completed.record.done.elsewhere;
         if went_to_target && let Some(flights) = &self.flights {
@@ -343,7 +324,7 @@ impl Load for ServiceLoad<'_> {
 
     fn counts(&self) -> String {
         let counts = self.recorder.counts();
-        let started = self.counted_starts();
+        let started = self.started.load(Ordering::Relaxed);
         let mut line = format!("sent {}  ok {}", counts.sent.max(started), counts.succeeded);
         if started > counts.sent {
             line += &format!("  in flight {}", started - counts.sent);
@@ -356,7 +337,7 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn figures(&self) -> Figures {
-        let started = self.counted_starts();
+        let started = self.started.load(Ordering::Relaxed);
         Figures {
             users: crate::users::active(self.trial, &self.client.loads),
             ..self
@@ -408,9 +389,6 @@ impl Load for ServiceLoad<'_> {
         trial.step("the service has not visibly recovered, so the load goes on");
 
         let record = |done: Completed| {
-            if done.is_denied_probe {
-                return self.record_denied_probe(done);
-            }
             self.observe(&done);
             self.recorder
                 .overtime_request(done.position, done.record, &done.captured);
@@ -517,6 +495,7 @@ impl Load for ServiceLoad<'_> {
                 )
             })
             .chain(self.role_conflict_warning.get().cloned())
+            .chain(self.early_expiries.warnings(&self.client.loads))
             .chain(self.client.nodes.warning())
             .chain(self.client.driver_warnings())
             .collect()

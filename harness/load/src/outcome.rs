@@ -8,20 +8,21 @@
 
 mod evidence;
 mod read_back;
+pub(crate) mod redirect;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Response, SendError, Sent};
-use tally_history::{Cause, Completion, Op, Outcome, RequestRecord, SIGN_IN, Timing, Transcript};
+use tally_history::{Cause, Completion, Op, Outcome, REDIRECTED, RequestRecord, Timing, Transcript};
 use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values};
 
 pub(crate) use self::evidence::describe;
 use self::evidence::failure_cause;
 pub(crate) use self::read_back::{decoded, found, mismatch, operands};
+use self::redirect::Redirect;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
-use crate::sign_in::{Intent, SignIn, ambiguity};
 use crate::{origins, stream, transcript};
 
 /// A completed request.
@@ -34,9 +35,9 @@ pub(crate) struct Completed {
     pub(crate) captured: String,
     /// See [`Sent::new_connections`].
     pub(crate) new_connections: u8,
-    /// It only tested whether a login is denied, and counts in no figure.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_denied_probe: bool,
+    /// It shows that a new login has cured a denial which counts as an error: the age of the login that was denied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cured_login_age: Option<Duration>,
 }
 
 /// Why a response is no success.
@@ -46,6 +47,8 @@ enum Objection {
     Status,
     /// It failed the check `name`.
     Check { name: String, why: String },
+    /// It passed its checks, but none of them accepts its redirect.
+    Redirect { why: String, is_error: bool },
     /// Tally cannot tell.
     Undecided(String),
 }
@@ -131,11 +134,10 @@ pub(crate) fn completion(
     }
     // A redirect shows that the target is available, whatever follows it.
     done.elsewhere = sent.origin.is_some() && (request.is_foreign || done.outcome != Outcome::Ok);
-    // A refusal proves only that the last attempt had no effect; an earlier one may have been applied. The redirects to a
-    // sign-in page belong to the refused attempt.
-    let is_only_attempt_denied = done.code.as_deref() == Some(SIGN_IN) && sent.attempts <= sent.resent + 1;
+    // A refusal proves only that the last attempt had no effect; an earlier one may have been applied. A redirect is a refusal
+    // only for a read, of which no attempt has one.
     if done.outcome == Outcome::Fail
-        && !is_only_attempt_denied
+        && done.code.as_deref() != Some(REDIRECTED)
         && (sent.indeterminate || sent.error == Some(SendError::Unknown))
     {
         done.outcome = Outcome::Unknown;
@@ -194,36 +196,16 @@ fn with_response(
     let is_error = status.is_error();
     let mut done = unchecked_completion(request, sent, response, status);
 
-    // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
+    // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may turn a user away.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
-    let confirms_effect = !is_error && (!is_redirect || is_expected);
+    let checks_destination = || load.checks.iter().any(|(_, check)| check.asks_destination());
+    let confirms_effect = !is_error && (!is_redirect || is_expected || checks_destination());
     let examine = |took| examine(load, response, request, took, values);
     let took = Duration::from_nanos(sent.response_ns());
-    let sign_in = SignIn::of_step(loads, &load.access, request, response).map(|sign_in| {
-        let intent = sign_in.intent(load, request, is_expected, || examine(took).is_ok());
-        (sign_in, intent)
-    });
-    if let Some((sign_in, Intent::TurnedAway)) = &sign_in {
-        sign_in.fail(load, request, &mut done);
-        done.checks = vec![None; load.checks.len()];
-        // A failed check counts on whatever page, unless the login turns out to have expired.
-        if !is_error
-            && let Err(objection) = examine(took)
-            && let Objection::Check { name, .. } = &objection
-            && load.checks.iter().any(|(known, _)| known == name)
-        {
-            done.failed_check = Some(name.clone());
-            done.checks = judge_each_check(load, response, request, sent, values, &objection);
-        }
-        return (done, String::new());
-    }
+    let redirect = Redirect::of(load, response).filter(|_| !is_error);
 
     let examined = if is_error && !is_expected {
         Err(Objection::Status)
-    } else if let Some((sign_in, Intent::Unclear)) = &sign_in {
-        Err(Objection::Undecided(sign_in.reason_with_remedy()))
-    } else if !is_expected && let Some(why) = ambiguity(load, response) {
-        Err(Objection::Undecided(why))
     } else if let Err(why) = status_or_doubt {
         Err(Objection::Undecided(why))
     } else if let Some(why) = stream::undecided_reason(loads, load, sent, response) {
@@ -231,14 +213,18 @@ fn with_response(
     } else if !is_expected && let Some(objection) = redirect_objection(loads, load, sent, response) {
         Err(objection)
     } else {
-        examine(took)
+        examine(took).and_then(|passed| match redirect {
+            Some(redirect) if !Redirect::is_accepted(load, is_expected) => Err(Objection::Redirect {
+                why: redirect.describe_unchecked(),
+                is_error: redirect.is_error_unchecked(load, request),
+            }),
+            _ => Ok(passed),
+        })
     };
 
     let objection = match examined {
         Ok(()) => {
-            if sign_in.is_none() {
-                load.access.note_served();
-            }
+            request.was_served.set();
             done.unconfirmed = !confirms_effect;
             done.needs_read_back = confirms_effect && !load.read_backs.is_empty();
             return (done, String::new());
@@ -256,7 +242,11 @@ fn with_response(
     done.checks = judge_each_check(load, response, request, sent, values, &objection);
 
     let passes_untimed = || examine(Duration::ZERO).is_ok();
+    let is_unaccepted = matches!(objection, Objection::Check { .. } | Objection::Redirect { .. });
     let mut reason = record_cause(&mut done, load, status, objection, passes_untimed);
+    if redirect.is_some() && is_unaccepted && !done.too_slow {
+        Redirect::deny(load, request, &mut done);
+    }
     let (_, message) = request.protocol.error(response);
     if !message.is_empty() {
         reason = format!("{reason}: {}", transcript::excerpt(&message));
@@ -326,7 +316,8 @@ fn record_cause(
             done.failed_check = Some(name);
             (Cause::Check, why)
         }
-        Objection::Undecided(why) => (Cause::Undecided, why),
+        Objection::Redirect { why, is_error: true } => (Cause::Status, why),
+        Objection::Redirect { why, .. } | Objection::Undecided(why) => (Cause::Undecided, why),
     };
     done.cause = Some(cause);
     reason

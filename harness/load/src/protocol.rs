@@ -7,6 +7,7 @@ pub(crate) mod grpc;
 mod http;
 mod postgres;
 mod resp;
+mod was_served;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -17,10 +18,10 @@ use tally_request::{
     BoundCheck, BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
 };
 
-use crate::access::Purpose;
 use crate::transcript::excerpt;
 pub(crate) use body_error::BODY_ERROR;
 pub(crate) use driver::{DRIVER_KEY, DRIVER_PORT};
+use was_served::WasServed;
 
 const PROTOCOLS: &[&dyn Protocol] = &[
     &http::Http,
@@ -140,7 +141,9 @@ fn select(name: Option<&str>, is_grpc: bool) -> &'static dyn Protocol {
 pub struct PreparedRequest {
     pub(crate) protocol: &'static dyn Protocol,
     pub(crate) bound: BoundRequest,
-    pub(crate) purpose: Purpose,
+    /// Whether it is a `GET` or a `HEAD`, which change nothing unless a step is read back.
+    pub(crate) is_safe: bool,
+    pub(crate) was_served: WasServed,
     /// Whether it goes to another server than the target.
     pub(crate) is_foreign: bool,
     /// The condition that recognises an error in the body of a success; see [`Service::error`].
@@ -167,7 +170,8 @@ impl PreparedRequest {
         Ok(Self {
             protocol: select(protocol_name, request.is_grpc()),
             bound,
-            purpose: Purpose::of(request),
+            is_safe: matches!(request.method.name(), "GET" | "HEAD"),
+            was_served: WasServed::default(),
             is_foreign: false,
             may_be_call: body_error::may_be_call(request),
             error_condition: service
@@ -190,7 +194,8 @@ impl PreparedRequest {
         Ok(Self {
             protocol: &http::Http,
             bound,
-            purpose: Purpose::of(request),
+            is_safe: matches!(request.method.name(), "GET" | "HEAD"),
+            was_served: WasServed::default(),
             is_foreign: true,
             may_be_call: false,
             error_condition: None,
@@ -202,6 +207,7 @@ impl PreparedRequest {
         Self {
             bound: self.bound.readdressed(origin.is_secure, &origin.authority()),
             error_condition: self.error_condition.clone(),
+            was_served: self.was_served.clone(),
             ..*self
         }
     }

@@ -3,6 +3,7 @@
 //! A load is *bound* once the names in its templates and checks are resolved. A *read-back* check reads an acknowledged
 //! write again to see whether it was kept, and the *rehearsal* tries those checks before the load starts.
 
+mod acceptance;
 mod binding;
 mod checks;
 mod contracts;
@@ -29,9 +30,9 @@ use tally_history::Doubt;
 use tally_request::{BoundCheck, Call, ParseError, Values};
 use tally_trial::TrialError;
 
-use crate::access::Access;
 use crate::protocol::PreparedRequest;
 use crate::rows::Rows;
+pub(crate) use acceptance::Acceptance;
 pub(crate) use binding::model_scope;
 pub(crate) use contracts::contracts;
 pub(crate) use items::{Item, Session, Version};
@@ -66,8 +67,7 @@ pub(crate) struct BoundLoad {
     pub(crate) max_redirects: Option<u8>,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
-    /// For a step: what is needed to tell whether a denial means an expired login.
-    pub(crate) access: Access,
+    pub(crate) accepts_redirect: Acceptance,
     pub(crate) name: String,
     pub(crate) connect: Connect,
     pub(crate) iterations: tally_config::Iterations,
@@ -143,7 +143,8 @@ pub struct BoundLoads {
     /// Host and port of the service.
     authority: String,
     is_secure: bool,
-    pub(crate) has_faults: bool,
+    /// When each fault is planned, in nanoseconds since the start of the trial.
+    pub(crate) fault_spans: Vec<std::ops::Range<u64>>,
     /// `RUN-TRIAL`, from which request ids are made.
     pub(crate) tag: String,
     /// The other servers that steps send to.

@@ -197,7 +197,7 @@ impl Sender<'_> {
             record,
             captured,
             new_connections: exchange.sent.new_connections,
-            is_denied_probe: false,
+            cured_login_age: None,
         });
     }
 }

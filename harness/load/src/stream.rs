@@ -51,7 +51,7 @@ pub(crate) fn undecided_reason(
         }
         // The response is a stream, and nothing would show that it was truncated.
         (None, Some(_))
-            if loads.has_faults
+            if !loads.fault_spans.is_empty()
                 && response.header("content-length").is_none()
                 && !load.checks.iter().any(|(_, check)| check.asks_body()) =>
         {

@@ -54,7 +54,6 @@ pub(crate) fn run(
     Outbox::with(on_complete, |outbox| {
         let mut users = Users::new(requests, load, think, behavior, outbox);
         let report = tally_clients::run_script(options, &mut users, control)?;
-        users.behavior.flush(&|done| outbox.push(done));
         for turn in users.users.iter().filter_map(|user| user.turn) {
             users.behavior.end(turn.user);
         }
@@ -115,8 +114,7 @@ struct Users<'a> {
     due_queue: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, the longest idle first.
     idle: VecDeque<u32>,
-    /// How many users an open loop has before any is used again: one for each row that its login takes, unless it has
-    /// `reuse_users`.
+    /// How many users an open loop has before any is used again: one for each row that its login takes.
     users_before_reuse: usize,
     /// The user whose connections are to be closed.
     departed: Option<u32>,
@@ -185,11 +183,7 @@ impl<'a> Users<'a> {
             partial: BTreeMap::new(),
             due_queue: BinaryHeap::new(),
             idle: VecDeque::new(),
-            users_before_reuse: if bound
-                .scenario
-                .as_ref()
-                .is_some_and(|scenario| scenario.spec.uses_every_account())
-            {
+            users_before_reuse: if bound.has_login() {
                 requests
                     .share
                     .len(bound.rows.count() as u64)
@@ -588,23 +582,11 @@ impl Script for Users<'_> {
         let partial = self.partial.remove(&id);
         self.behavior
             .observe((user, lane), request, &exchange, partial.as_ref());
-        if self
-            .behavior
-            .inquires(turn, &exchange, &|done| self.outbox.push(done))
-        {
-            self.due_queue.push(Reverse((due_without_pause, id)));
-            return;
-        }
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {
             Next::AwaitOtherLanes => {}
             Next::ParallelStep => self.due_queue.push(Reverse((due_without_pause, id))),
-            Next::Resend(pause) => {
-                // Most of what is left of the drain is kept for the rest of the iteration.
-                let pause = nanos(pause).min(self.drain_end.saturating_sub(due_without_pause) / 4);
-                self.due_queue.push(Reverse((due_without_pause + pause, id)));
-            }
             Next::Step(think) | Next::End(think) => {
                 let due = match self.draw_pause(user, think) {
                     0 => due_without_pause,
@@ -631,7 +613,6 @@ impl Script for Users<'_> {
                 }
             }
         }
-        self.behavior
-            .record(turn, completed, &|done| self.outbox.push(done));
+        self.outbox.push(completed);
     }
 }

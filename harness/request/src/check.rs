@@ -289,16 +289,6 @@ impl BoundCheck {
         self.root.any(&mut |node| matches!(node, Node::Status))
     }
 
-    /// Whether it says anything about the body or a header.
-    pub fn asks_content(&self) -> bool {
-        self.root.any(&mut |node| {
-            matches!(
-                node,
-                Node::Body | Node::Header(_) | Node::Regex(_) | Node::Json(_) | Node::Count(_)
-            )
-        })
-    }
-
     /// Whether it reads where redirects lead: `response.url`, or the `Location`.
     pub fn asks_destination(&self) -> bool {
         self.root.any(&mut |node| match node {

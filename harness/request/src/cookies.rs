@@ -3,7 +3,7 @@
 //! A cookie is *borrowed* if another server has set it, on the same host or for a common domain. Unlike in a browser, it never
 //! replaces one of the server's own: two applications that share `localhost` only for a test often both have a `session`.
 
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use cookie_store::{Cookie, CookieExpiration};
 use serde::{Deserialize, Serialize};
@@ -131,6 +131,14 @@ impl CookieJar {
     /// The values of all cookies.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.cookies.iter().map(|cookie| &*cookie.value)
+    }
+
+    /// The name and the value of each cookie that has not expired, and for how much longer it lasts if it has an expiry.
+    pub fn with_time_left(&self) -> impl Iterator<Item = (&str, &str, Option<Duration>)> {
+        self.cookies.iter().filter_map(|cookie| {
+            let left = cookie.expires.0.map(|at| at.duration_since(SystemTime::now()));
+            Some((&*cookie.name, &*cookie.value, left.transpose().ok()?))
+        })
     }
 
     /// The value of the newest cookie of this name.

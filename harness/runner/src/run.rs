@@ -17,7 +17,6 @@ mod interrupt;
 mod killed;
 mod lateness;
 mod launcher;
-mod many_logins;
 mod nagle;
 mod recheck;
 mod repeat;

@@ -118,8 +118,6 @@ impl RequestSpec {
         // Groups change nothing that is sent.
         if let Some(scenario) = &mut spec.scenario {
             scenario.groups.clear();
-            // Nor does stating the default.
-            scenario.reuse_users.take_if(|reuses| !*reuses);
         }
         if spec.contents.is_some() {
             let bodies = spec.requests.iter_mut().flat_map(|request| {
@@ -276,7 +274,7 @@ impl RequestKeys {
         }
 
         load.refuse_without(&["on_failure"], "steps", diagnostics);
-        load.refuse_without(&["relogin", "reuse_users"], "login", diagnostics);
+        load.refuse_without(&["relogin", "session"], "login", diagnostics);
         load.refuse_without(&["rows", "columns"], "data", diagnostics);
         let sends_commands = load.scheme.is_some();
         if sends_commands {

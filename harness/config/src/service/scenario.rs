@@ -56,9 +56,9 @@ pub struct Scenario {
     /// Whether an expired login is an error like any other, instead of being renewed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logs_in_once: bool,
-    /// Whether an arrival prefers an idle user to an unused account; none if the experiment does not say.
+    /// After how long a login may end, if the experiment says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reuse_users: Option<bool>,
+    pub session: Option<Duration>,
     /// The load's headers. Its requests have them already; its read-backs get them too.
     pub headers: Vec<(String, Template)>,
     /// The variables that a read-back can use, because they are certain to be set after every step with an [`Effect`].
@@ -164,11 +164,6 @@ impl Scenario {
             min: prorated(|think| think.min.as_secs_f64()),
             max: prorated(|think| think.max.as_secs_f64()),
         }
-    }
-
-    /// Whether the arrivals of an open loop take new users until every row has one.
-    pub fn uses_every_account(&self) -> bool {
-        !self.login.is_empty() && self.reuse_users != Some(true)
     }
 
     /// Whether an expired login is renewed.

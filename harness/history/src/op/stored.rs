@@ -97,7 +97,7 @@ struct Stored<'a> {
     /// For a response that is no success: whether it passed each of its checks in `contract.json`, or `null` if that was not evaluated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Option<bool>>,
-    /// The user took this response for an expired login, and logged in again.
+    /// It was denied after a fault or a stated lifetime may have ended its login.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
     /// Only in runs of earlier releases, for a load with `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.

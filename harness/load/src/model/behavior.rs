@@ -115,7 +115,7 @@ impl Behavior for ModelUsers<'_> {
                 record,
                 captured: String::new(),
                 new_connections: exchange.sent.new_connections,
-                is_denied_probe: false,
+                cured_login_age: None,
             },
             next,
         )

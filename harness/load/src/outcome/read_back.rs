@@ -11,22 +11,16 @@ use super::evidence::failure_cause;
 use crate::empty_reply::Empty;
 use crate::requests::observations::Mismatch;
 use crate::requests::{BoundLoads, ReadBackCheck};
-use crate::sign_in::SignIn;
 
 /// What the response to a read-back shows about the write, and why. `unwritten_reply` is the kind of empty reply that an
 /// unwritten item gets: such a reply means that the write is gone, even if it passes the check.
 pub(crate) fn found(
-    loads: &BoundLoads,
+    _loads: &BoundLoads,
     check: &ReadBackCheck,
     exchange: &Exchange,
     values: &Values<'_>,
     unwritten_reply: Option<Empty>,
 ) -> (Found, String) {
-    if let Some(response) = &exchange.response
-        && let Some(sign_in) = SignIn::of(loads, &check.request, response)
-    {
-        return (Found::Unknown, sign_in.reason());
-    }
     // A failed check is `Changed` at first, but the reply may show that there is no item at all.
     match found_by_check(check, exchange, values) {
         (Found::Changed, why) if Empty::of(&check.request, exchange).is_some() => (Found::Gone, why),

@@ -108,7 +108,7 @@ impl BoundLoads {
             follows_role: service.client.follow.is_some(),
             max_redirects: service.connection.redirects,
             tag: tag.to_owned(),
-            has_faults: !plan.faults.is_empty(),
+            fault_spans: plan.faults.iter().map(|fault| fault.start..fault.end).collect(),
             extra_numbers: AtomicU32::new(0),
             doubts: Mutex::default(),
         };

@@ -15,13 +15,13 @@ use tally_request::{
 use tally_secrets::{credential_sources, is_credential_header, is_credential_variable, with_issued};
 use tally_trial::TrialError;
 
+use super::acceptance::Acceptance;
 use super::credentials::{SecretKeys, is_within};
 use super::items::{Item, Items, Session, Version};
 use super::origins;
 use super::program::Program;
 use super::variables::{Assignment, bind_assignments, variable_index, variable_indices, with_sources};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
-use crate::access::Access;
 use crate::body_files::searchable;
 use crate::credential_names::is_credential_name;
 use crate::inputs::Input;
@@ -87,6 +87,7 @@ impl BoundStep {
         prepared.bound.drop_emptied_headers(&spec.headers);
         for request in foreign.iter_mut().chain([&mut prepared]) {
             request.bound.is_stream = step.stream.is_some();
+            request.is_safe &= step.effect.is_none() || service.checks_of(name, true).next().is_none();
         }
 
         let checks = checks_of(name, spec, index, service).map(|check| (&check.name, &check.that));
@@ -111,7 +112,7 @@ impl BoundStep {
                 lines: vec![line],
                 max_redirects: step.redirects,
                 has_effect: step.effect.is_some(),
-                access: Access::of_step(spec, index, requests),
+                accepts_redirect: Acceptance::of_step(spec, index),
                 stream: step.stream.as_ref().map(|end| StreamEnd {
                     events: end.events,
                     last: end.last.as_deref().map(Into::into),

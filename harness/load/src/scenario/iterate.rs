@@ -1,9 +1,8 @@
-//! Runs an iteration of a scenario without the generator, for a service that is simulated.
+//! Runs iterations of a scenario without the generator, for a service that is simulated.
 
 use tally_clients::Exchange;
 
 use super::{ScenarioUsers, Steps};
-use crate::outcome::Completed;
 use crate::recorder::Recorder;
 use crate::requests::{BoundLoads, RequestPosition};
 use crate::users::{Behavior as _, Next, Start, Turn};
@@ -16,17 +15,23 @@ pub fn iterate(
     recorder: &Recorder,
     send: &mut dyn FnMut(u32, &[u8]) -> Exchange,
 ) -> u32 {
+    iterate_while(loads, first, recorder, send, &|| false)
+}
+
+/// Like [`iterate`], but the user begins another iteration as long as `goes_on` says so.
+pub fn iterate_while(
+    loads: &BoundLoads,
+    first: RequestPosition,
+    recorder: &Recorder,
+    send: &mut dyn FnMut(u32, &[u8]) -> Exchange,
+    goes_on: &dyn Fn() -> bool,
+) -> u32 {
     let Some(steps) = Steps::of(loads, first.load) else {
         return first.n;
     };
     let mut users = ScenarioUsers::new(steps, tally_config::Think::NONE);
-    let record = |completed: Completed| {
-        if !completed.is_denied_probe {
-            recorder.request(completed.position, completed.record, completed.captured);
-        }
-    };
 
-    let mut position = first;
+    let (mut position, mut is_first) = (first, true);
     loop {
         let turn = Turn {
             position,
@@ -34,10 +39,10 @@ pub fn iterate(
             lane: 0,
             global_user: 0,
             due: 0,
-            is_first: position == first,
-            draw: first.ordinal.into(),
+            is_first,
+            draw: position.ordinal.into(),
         };
-        if turn.is_first && matches!(users.begin(turn), Start::Never(_)) {
+        if is_first && matches!(users.begin(turn), Start::Never(_)) {
             return position.n;
         }
 
@@ -45,15 +50,17 @@ pub fn iterate(
         users.write(turn, &mut bytes);
         let exchange = send(position.n, &bytes);
         position.n += 1;
-        if users.inquires(turn, &exchange, &record) {
-            continue;
-        }
+        users.observe((turn.user, turn.lane), &bytes, &exchange, None);
         let (completed, next) = users.complete(turn, &exchange);
-        users.record(turn, completed, &record);
-        if matches!(next, Next::End(_)) {
-            users.flush(&record);
+        recorder.request(completed.position, completed.record, completed.captured);
+
+        is_first = matches!(next, Next::End(_));
+        if is_first {
             users.end(turn.user);
-            return position.n;
+            position.ordinal += 1;
+            if !goes_on() {
+                return position.n;
+            }
         }
     }
 }

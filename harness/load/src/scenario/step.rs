@@ -9,17 +9,17 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use tally_clients::{Exchange, Hop, RedirectCookies as _, Response};
-use tally_history::{Cause, Completion, Outcome, Transcript};
+use tally_history::{Cause, Completion, Outcome, Status, Transcript};
 use tally_request::{
     BoundCheck, Cell, CellType, HasUrl as _, Headers, MAX_BODY, Name, Random, ResponseView, Values,
     absolute_url,
 };
 use tally_secrets::{learn_captured, quote, with_issued};
 
+use crate::outcome::redirect::Redirect;
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
 use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, RequestPosition, Session};
-use crate::sign_in::{Intent, SignIn};
 use crate::trace::Entry;
 
 /// The most bytes of a captured value.
@@ -341,7 +341,7 @@ impl<'a> Steps<'a> {
             let replaces_on_failure = || {
                 self.scenario.spec.steps[index].continues
                     && !self.scenario.lasting_variables.contains(variable)
-                    && !self.may_repeat(index, &done)
+                    && !self.may_repeat(&done)
             };
             if (is_ok && value.is_some()) || replaces_on_failure() {
                 session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
@@ -367,14 +367,15 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Whether the completion of step `index` suggests an expired login, and the scenario renews logins.
-    pub(super) fn needs_login(self, index: usize, done: &Completion) -> bool {
-        self.scenario.steps[index].load.access.may_have_expired(done) && self.scenario.spec.logs_in_again()
+    /// Whether a user logs in again after `done`. A 403 of another server, as for a presigned URL, is not about its login.
+    pub(super) fn needs_login(self, done: &Completion) -> bool {
+        let is_forbidden_elsewhere = done.elsewhere && done.status.is_some_and(Status::is_forbidden);
+        done.is_denial() && !is_forbidden_elsewhere && self.scenario.spec.logs_in_again()
     }
 
-    /// Whether step `index` may be sent again after a new login. That is safe only if it certainly had no effect.
-    fn may_repeat(self, index: usize, done: &Completion) -> bool {
-        done.outcome == Outcome::Fail && self.needs_login(index, done)
+    /// Whether a step may be sent again after a new login. That is safe only if it certainly had no effect.
+    fn may_repeat(self, done: &Completion) -> bool {
+        done.outcome == Outcome::Fail && self.needs_login(done)
     }
 
     /// Takes the samples of step `index`. One that cannot be evaluated leaves the step undecided, but changes neither the
@@ -645,13 +646,6 @@ impl<'a> Steps<'a> {
             && let Some((capture, value)) = missing
             && let Some(status) = done.status.filter(|status| !status.is_error())
         {
-            // The value may be missing because the service sent the user to a sign-in page.
-            if let Some(sign_in) = SignIn::of_step(self.loads, &step.load.access, request, response)
-                && sign_in.intent(&step.load, request, false, || false) == Intent::TurnedAway
-            {
-                sign_in.fail(&step.load, request, &mut done);
-                return (done, captured);
-            }
             let (cause, why) = match value {
                 _ if done.unconfirmed => (Cause::Status, format!("the status is {status}")),
                 Err(why) => (Cause::Undecided, why.clone()),
@@ -666,6 +660,9 @@ impl<'a> Steps<'a> {
             done.reason = Some(format!("`{}` cannot be captured: {why}", capture.name));
             done.failed_check =
                 (cause == Cause::Check).then(|| format!("{}.{}", self.scenario.name, spec.name));
+            if cause != Cause::Undecided && Redirect::of(&step.load, response).is_some() {
+                Redirect::deny(&step.load, request, &mut done);
+            }
         }
         (done, captured)
     }

@@ -2,6 +2,7 @@
 //!
 //! A *lane* carries one of the requests that a user has in flight at once.
 
+mod lifetime;
 mod renewal;
 
 use std::ops::Range;
@@ -13,7 +14,8 @@ use tally_config::Think;
 use tally_history::{Cause, Completion, Ending, Outcome};
 use tally_request::{Cell, CellType};
 
-use self::renewal::{Reaction, Renewal};
+use self::lifetime::Lifetime;
+use self::renewal::Renewal;
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::groups::{Passes, Sequel};
 use super::step::Steps;
@@ -24,12 +26,11 @@ use crate::users::{LANES, Next, Start, Turn};
 #[derive(Debug)]
 pub(super) struct User {
     pub(super) session: Session,
+    /// Whether it has a login that has not been denied.
     is_logged_in: bool,
-    /// How long the requests of its latest login took together.
-    login_duration: Duration,
-    /// A step that was denied (as with a 401) and was not safe to resend, with the cookies that it was sent with. Its
-    /// next response shows whether the login has expired.
-    doubted_step: Option<(usize, Jars)>,
+    lifetime: Lifetime,
+    /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.
+    unexcused_denial: Option<(usize, Duration)>,
     pub(super) iterations: u32,
     /// The first request of its latest iteration.
     pub(super) first_turn: Turn,
@@ -53,7 +54,7 @@ pub(super) struct Iteration {
     pub(super) lanes_to_start: u32,
     /// The parallel steps that wait for a free lane.
     waiting: Range<usize>,
-    pub(super) renewal: Renewal,
+    renewal: Renewal,
     /// The groups of steps that are being timed.
     passes: Passes,
     /// How many of its requests have ended.
@@ -86,8 +87,8 @@ impl User {
         Self {
             session: steps.new_session(),
             is_logged_in: false,
-            login_duration: Duration::ZERO,
-            doubted_step: None,
+            lifetime: Lifetime::default(),
+            unexcused_denial: None,
             iterations: 0,
             first_turn,
             iteration: Iteration::default(),
@@ -135,9 +136,7 @@ impl User {
 
     fn log_in(&mut self, steps: Steps<'_>) {
         steps.act_as_user(&mut self.session, self.first_turn.global_user);
-        self.doubted_step = None;
-        self.login_duration = Duration::ZERO;
-        self.iteration.renewal.note_login();
+        self.lifetime = Lifetime::default();
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login_start, self.session.draw));
     }
 
@@ -150,15 +149,15 @@ impl User {
                 Stop::End => {
                     iteration.login = None;
                     self.is_logged_in = true;
+                    if let Some(cursor) = &iteration.cursor {
+                        steps.act_in_iteration(session, self.first_turn.position, cursor.draw);
+                    }
                 }
                 stop => return stop,
             }
         }
         // After a new login, the denied steps are sent again before the cursor moves on.
-        if let Some(cursor) = &iteration.cursor
-            && let Some(start) = iteration.renewal.next_repetition()
-        {
-            steps.act_in_iteration(session, self.first_turn.position, cursor.draw);
+        if let Some(start) = iteration.renewal.next_repetition() {
             return Stop::Send(Range {
                 start,
                 end: start + 1,
@@ -205,14 +204,7 @@ impl User {
     ) -> Next {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
-        if self.iteration.login.is_some() {
-            self.login_duration += Duration::from_nanos(exchange.sent.response_ns());
-        }
-        let repeats = match self.react_to_denial(steps, lane, done) {
-            Reaction::Probe(pause) => return Next::Resend(pause),
-            Reaction::Repeat => true,
-            Reaction::Accept => false,
-        };
+        let repeats = self.react_to_denial(steps, step, exchange, done);
         let iteration = &mut self.iteration;
         iteration.ended_requests += 1;
         if !is_complete && !repeats {
@@ -225,8 +217,10 @@ impl User {
             return Next::ParallelStep;
         }
         iteration.busy_lanes -= 1;
-        let renews_login =
-            iteration.busy_lanes == 0 && !iteration.must_stop && iteration.renewal.needs_login();
+        let renews_login = iteration.busy_lanes == 0
+            && !iteration.must_stop
+            && iteration.login.is_none()
+            && !self.is_logged_in;
         if renews_login {
             self.log_in(steps);
         }
@@ -244,10 +238,10 @@ impl User {
             return self.end_early(steps, exchange, pause_after_failure);
         }
 
-        // `None` means that the load's think time applies, which it does not during a login or its renewal.
-        let step_think = if renews_login || (!is_login && iteration.renewal.is_under_way()) {
+        // `None` means that the load's think time applies, which it does not during a login or before a repetition.
+        let step_think = if iteration.renewal.is_under_way() && (renews_login || !is_login) {
             Some(Think::NONE)
-        } else if is_login {
+        } else if is_login && !renews_login {
             Some(spec.think.unwrap_or(Think::NONE))
         } else {
             spec.think
@@ -307,7 +301,7 @@ impl User {
         }
 
         let iteration = &mut self.iteration;
-        let is_renewing_login = iteration.renewal.is_under_way();
+        let is_renewing_login = iteration.renewal.is_under_way() || iteration.login.is_some();
         let (sequel, is_cut_short) = match (next, &iteration.cursor) {
             (Next::End(_), _) => (
                 Sequel::End,

@@ -50,8 +50,6 @@ pub(crate) enum Next {
     End(Option<Think>),
     /// The same lane takes another of the parallel requests.
     ParallelStep,
-    /// The same lane sends its request again, after this pause.
-    Resend(std::time::Duration),
     /// Other lanes are still busy.
     AwaitOtherLanes,
 }
@@ -112,22 +110,8 @@ pub(crate) trait Behavior: Send {
     ) {
     }
 
-    /// Whether the lane sends another request at once, to find out what a response means. That response is completed when this
-    /// returns false. `record` gets the requests in between.
-    fn inquires(&mut self, _turn: Turn, _exchange: &Exchange, _record: &dyn Fn(Completed)) -> bool {
-        false
-    }
-
     /// Decides the outcome of the request, and what follows.
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next);
-
-    /// Passes a completed request on to `record`, or holds it back until a later one shows what it meant.
-    fn record(&mut self, _turn: Turn, completed: Completed, record: &dyn Fn(Completed)) {
-        record(completed);
-    }
-
-    /// Passes on the completed requests that are still held back when the load ends.
-    fn flush(&mut self, _record: &dyn Fn(Completed)) {}
 
     /// A user that is pausing within an iteration, and a new due time for its next request. Called until it returns none, after
     /// each request and each response.

@@ -126,7 +126,7 @@ impl Behavior for Single<'_> {
             record,
             captured,
             new_connections: exchange.sent.new_connections,
-            is_denied_probe: false,
+            cured_login_age: None,
         };
         self.trace_result(&completed, exchange);
         (completed, Next::End(None))

@@ -367,8 +367,6 @@ impl Measured<'_> {
         }
         collected.extend(super::deposed::warning(self.experiment, summary).map(warnings::note));
         collected.extend(analysis.warnings().map(warnings::note));
-        collected
-            .extend(super::many_logins::warning(self.experiment, self.plan, summary).map(warnings::note));
         let lost = self.check.lost.count;
         collected.extend(super::unread_refusals::warning(self.experiment, lost).map(warnings::note));
 

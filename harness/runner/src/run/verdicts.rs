@@ -6,6 +6,7 @@
 mod apis;
 mod custom_checker;
 mod laws;
+mod logins;
 mod models;
 mod read_backs;
 mod store;

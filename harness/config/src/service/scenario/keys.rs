@@ -1,12 +1,14 @@
 //! The keys of a scenario.
 
+use std::time::Duration;
+
 use tally_request::Check;
 
 use super::values::{Addressed, Conditions, Millionths};
 use super::{Effect, Repeat, Stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
-use crate::keys::{CustomKind, Field, Flat, FromValue, Kind, Table};
+use crate::keys::{CustomKind, DAY, Field, Flat, FromValue, Kind, Table};
 use crate::service::content::Content;
 use crate::service::structured::Structured;
 use crate::think::Think;
@@ -36,10 +38,10 @@ keys! {
         steps: Vec<Table<EntryKeys>>;
         /// One step or a list, which each user takes before its first iteration, and again when the login has expired.
         login: Option<Steps>;
-        /// Whether a user logs in again after a 401, a 403 or a redirect to the sign-in page, and repeats that request.
+        /// Whether a user logs in again after a 401, a 403 or a redirect that no check accepts, and repeats that request if it had no effect.
         relogin: bool, default true;
-        /// At a rate, with `login`: whether an arrival takes an idle user even while rows of `data` are unused, so that few users log in. Default: `false`.
-        reuse_users: Option<bool>;
+        /// After how long a login may end, if the service does not state that itself. An earlier [denial](../guides/logins.md#an-expired-login) is an error.
+        session: Option<Duration> = Kind::duration(1, 365 * DAY);
         /// One step or a list, taken once before the load and not measured. All users get its variables.
         setup: Option<Steps>;
         /// One step or a list, taken once after the read-back, with the variables and cookies of `setup`.

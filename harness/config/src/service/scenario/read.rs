@@ -59,6 +59,13 @@ pub(crate) fn read(
     if sends_commands(load) && load.has("steps") {
         load.refuse(&["headers"], "it only applies to HTTP", diagnostics);
     }
+    if !keys.relogin {
+        load.refuse(
+            &["session"],
+            "with `relogin = false`, every denial is an error",
+            diagnostics,
+        );
+    }
     if keys.clear_cookies {
         load.refuse_together(
             ["login", "clear_cookies"],
@@ -73,7 +80,7 @@ pub(crate) fn read(
             headers: content.headers.clone(),
             clear_cookies: keys.clear_cookies,
             logs_in_once: !keys.relogin,
-            reuse_users: keys.reuse_users,
+            session: keys.session,
             declares_id: declares_id(load),
             ..Scenario::default()
         },

@@ -85,9 +85,9 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
             ["true", "false"],
         ),
         (
-            "reuse_users",
-            "request = '/', login.request = '/', reuse_users = #",
-            ["true", "false"],
+            "session",
+            "request = '/', login.request = '/', session = '#'",
+            ["1m", "1h"],
         ),
         ("connect", "request = '/', connect = '#'", ["shared", "per-user"]),
         (

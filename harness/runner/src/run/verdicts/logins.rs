@@ -1,0 +1,312 @@
+//! The laws of denials, over generated sites with expiring logins.
+//!
+//! A site that ends a login only after a fault or its stated lifetime is charged with no error. One that denies other logins is
+//! charged with each of those denials, so it misses the default success rate. `TALLY_TEST_SEEDS=0..100000` searches further.
+
+use std::cell::RefCell;
+
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use tally_clients::{Exchange, Response, Sent};
+use tally_config::{Plan, Url};
+use tally_history::{Line, Outcome, TrialReader, TrialWriter, read_history};
+use tally_load::{BoundLoads, Recorder, RequestPosition, iterate_while};
+use tally_trial::SharedWriter;
+
+use super::seeds;
+
+const SECOND: u64 = 1_000_000_000;
+const LIFETIME: u64 = 10 * SECOND;
+const FAULT: u64 = 24 * SECOND;
+const END: u64 = 45 * SECOND;
+/// The claims of a token that lasts for [`LIFETIME`], from an issuer whose clock is far ahead.
+const CLAIMS: &str = "eyJpYXQiOjQwMDAwMDAwMDAsImV4cCI6NDAwMDAwMDAxMH0";
+
+/// Who says how long a login lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Statement {
+    /// Nobody, and it lasts for ever.
+    None,
+    SessionKey,
+    ExpiresIn,
+    Token,
+    Cookie,
+    /// Each response prolongs the cookie, so the login never expires.
+    RollingCookie,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Denial {
+    Status(u16),
+    Redirect(&'static str),
+    FollowedRedirect(&'static str),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Defect {
+    /// Logins end after half of their lifetime.
+    EndsEarly,
+    /// After a while, logins end after this many requests.
+    Forgets(u64),
+    /// After every ten requests, this many are denied.
+    Bursts(u64),
+    /// No login works.
+    LosesStore,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    statement: Statement,
+    denial: Denial,
+    steps: &'static str,
+    /// The time from one request to the next.
+    interval: u64,
+    /// Whether a kill ends all logins.
+    has_fault: bool,
+    defect: Option<Defect>,
+}
+
+fn pick<T: Copy>(random: &mut ChaCha8Rng, all: &[T]) -> T {
+    all[random.random_range(0..all.len())]
+}
+
+impl Case {
+    fn draw(seed: u64) -> Self {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let page = pick(random, &["/login", "/welcome", "/"]);
+        let length = random.random_range(1..8);
+        Self {
+            statement: pick(
+                random,
+                &[
+                    Statement::None,
+                    Statement::SessionKey,
+                    Statement::ExpiresIn,
+                    Statement::Token,
+                    Statement::Cookie,
+                    Statement::RollingCookie,
+                ],
+            ),
+            denial: pick(
+                random,
+                &[
+                    Denial::Status(401),
+                    Denial::Status(403),
+                    Denial::Redirect(page),
+                    Denial::FollowedRedirect(page),
+                ],
+            ),
+            steps: pick(
+                random,
+                &[
+                    "{ request = 'GET /account' }",
+                    "{ request = 'GET /account', check = \"status == 200 && body == 'yours'\" }",
+                    "{ request = 'GET /account', capture.word = \"regex('yours')\" }",
+                    "{ request = 'POST /orders/{{ id }}' }, { request = 'GET /account' }",
+                    "{ request = 'POST /forms/{{ id }}', check = \"header('location') == '/thanks'\" }",
+                    "{ repeat = 20, on_failure = 'continue', request = 'POST /orders/{{ uuid }}' }",
+                ],
+            ),
+            interval: random.random_range(SECOND / 5..SECOND * 2 / 3),
+            has_fault: random.random_bool(0.5),
+            defect: Some(pick(
+                random,
+                &[
+                    Defect::EndsEarly,
+                    Defect::Forgets(length),
+                    Defect::Bursts(length),
+                    Defect::LosesStore,
+                ],
+            )),
+        }
+    }
+
+    fn text(self) -> String {
+        let mut text = format!(
+            "version = 1\nname = 'case'\nphases.measure = '1m'\nprogram = [{{ name = 'app', command = ['app', '{{{{ port }}}}'] }}]\n\
+             [[load]]\nname = 'user'\nusers = 1\nheaders.token = '{{{{ token }}}}'\n\
+             login = {{ request = 'POST /enter', capture.token = \"json('$.token')\" }}\nsteps = [{}]\n",
+            self.steps
+        );
+        if self.statement == Statement::SessionKey {
+            text += "session = '10s'\n";
+        }
+        if self.has_fault {
+            text += "[[fault]]\nname = 'crash'\nkind = 'kill'\nat = '24s'\nfor = '10ms'\n";
+        }
+        text
+    }
+}
+
+/// A site with one user, in virtual time.
+#[derive(Debug, Default)]
+struct Site {
+    now: u64,
+    logged_in_at: u64,
+    requests_since_login: u64,
+    requests: u64,
+    /// The denials that a fault or the lifetime has caused, and the others.
+    expiries: u64,
+    wrong_denials: u64,
+    writes: Vec<String>,
+}
+
+impl Site {
+    fn serve(&mut self, case: Case, n: u32, request: &str) -> Exchange {
+        let mut sent = Sent::scheduled(n.into(), self.now);
+        (sent.sent_ns, sent.attempts) = (Some(self.now), 1);
+        (sent.first_byte_ns, sent.last_byte_ns) = (self.now, self.now);
+        let (text, trail) = self.respond(case, request.split(' ').nth(1).unwrap());
+        self.now += case.interval;
+
+        let response = Response::parse(format!("HTTP/1.1 {text}").as_bytes()).unwrap();
+        sent.status = response.status();
+        let response = Some(response.with_trail(trail));
+        Exchange { sent, response }
+    }
+
+    /// The response from its status on, and the redirects that the client has followed to it.
+    fn respond(&mut self, case: Case, path: &str) -> (String, Option<Vec<String>>) {
+        const COOKIE: &str = "Set-Cookie: session=1; Path=/; Max-Age=10\r\n";
+        if path == "/enter" {
+            (self.logged_in_at, self.requests_since_login) = (self.now, 0);
+            let (header, body) = match case.statement {
+                Statement::None | Statement::SessionKey => ("", r#"{"token": "opaque"}"#.to_owned()),
+                Statement::ExpiresIn => ("", r#"{"token": "opaque", "expires_in": 10}"#.to_owned()),
+                Statement::Token => ("", format!(r#"{{"token": "e30.{CLAIMS}.signature"}}"#)),
+                Statement::Cookie | Statement::RollingCookie => (COOKIE, r#"{"token": "opaque"}"#.to_owned()),
+            };
+            return (format!("200 OK\r\n{header}\r\n{body}"), None);
+        }
+
+        self.requests += 1;
+        self.requests_since_login += 1;
+        let age = self.now - self.logged_in_at;
+        let expires = !matches!(case.statement, Statement::None | Statement::RollingCookie);
+        // Like many real sites, it counts from the whole second before the login.
+        let has_expired = expires && self.now >= self.logged_in_at / SECOND * SECOND + LIFETIME;
+        let was_killed = case.has_fault && (self.logged_in_at..=self.now).contains(&FAULT);
+        let is_wronged = case.defect.is_some_and(|defect| match defect {
+            Defect::EndsEarly => age >= LIFETIME / 2,
+            Defect::Forgets(count) => self.now > LIFETIME * 3 / 2 && self.requests_since_login > count,
+            Defect::Bursts(length) => self.requests % (10 + length) >= 10,
+            Defect::LosesStore => true,
+        });
+        if has_expired || was_killed {
+            self.expiries += 1;
+        } else if is_wronged {
+            self.wrong_denials += 1;
+        } else {
+            let header = if case.statement == Statement::RollingCookie {
+                COOKIE
+            } else {
+                ""
+            };
+            self.writes.extend((path != "/account").then(|| path.to_owned()));
+            let status = if path.starts_with("/forms") {
+                "303 See\r\nLocation: /thanks"
+            } else {
+                "200 OK"
+            };
+            return (format!("{status}\r\n{header}\r\nyours"), None);
+        }
+
+        // Only the confirmation of a write may have been turned away.
+        if path != "/account" && !matches!(case.denial, Denial::Status(_)) {
+            self.writes.push(path.to_owned());
+        }
+        match case.denial {
+            Denial::Status(status) => (format!("{status} No\r\n\r\n"), None),
+            Denial::Redirect(page) => (format!("303 See\r\nLocation: {page}\r\n\r\n"), None),
+            Denial::FollowedRedirect(page) => {
+                ("200 OK\r\n\r\nSign in".to_owned(), Some(vec![page.to_owned()]))
+            }
+        }
+    }
+}
+
+/// What the history says of the requests.
+#[derive(Debug, Default)]
+struct Counts {
+    sent: u64,
+    excused: u64,
+    errors: u64,
+    failed_checks: u64,
+}
+
+fn run(case: Case) -> (Counts, Site) {
+    let (format, text) = (tally_faults::format(), case.text());
+    let experiment = tally_config::parse(&text, format).unwrap_or_else(|error| panic!("{text}\n{error:?}"));
+    let plan = Plan::expand(&experiment, format);
+    let url = Url::parse("localhost").unwrap();
+    let loads = BoundLoads::at(&experiment, experiment.service().unwrap(), &plan, &url, "case-1").unwrap();
+
+    // A trial syncs its files several times.
+    let directory = tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap();
+    let writer = SharedWriter::from(TrialWriter::create(directory.path()).unwrap());
+    let site = RefCell::new(Site::default());
+    iterate_while(
+        &loads,
+        RequestPosition {
+            load: 0,
+            ordinal: 0,
+            n: 0,
+        },
+        &Recorder::new(writer.clone()),
+        &mut |n, bytes| site.borrow_mut().serve(case, n, str::from_utf8(bytes).unwrap()),
+        &|| site.borrow().now < END,
+    );
+    writer.finish().unwrap();
+
+    let mut counts = Counts::default();
+    read_history(&TrialReader::at(directory.path()).history_path(), &[], |line| {
+        if let Line::Request(record) = line {
+            let done = &record.done;
+            counts.sent += 1;
+            counts.excused += u64::from(done.session_expired);
+            counts.errors += u64::from(done.outcome != Outcome::Ok && !done.session_expired);
+            counts.failed_checks += u64::from(done.failed_check.is_some());
+        }
+    })
+    .unwrap();
+    (counts, site.into_inner())
+}
+
+#[test]
+fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
+    let mut all_excused = 0;
+    for seed in seeds(0..150) {
+        let broken = Case::draw(seed);
+        for case in [
+            Case {
+                defect: None,
+                ..broken
+            },
+            broken,
+        ] {
+            let (counts, mut site) = run(case);
+            let about = format!("seed {seed}: {case:?}, {counts:?}");
+            assert_eq!(
+                counts.errors + counts.excused,
+                site.expiries + site.wrong_denials,
+                "{about}"
+            );
+            if case.defect.is_none() {
+                // A kill between a new login and its repetition costs one error, which lies within the fault.
+                assert!(counts.errors <= u64::from(case.has_fault), "{about}");
+                assert!(counts.failed_checks <= counts.errors, "{about}");
+                all_excused += counts.excused;
+            } else {
+                assert!(counts.errors * 100 > counts.sent, "{about}");
+            }
+
+            let writes = site.writes.len();
+            site.writes.sort();
+            site.writes.dedup();
+            assert_eq!(site.writes.len(), writes, "a write took effect twice; {about}");
+        }
+    }
+    assert!(all_excused > 0);
+}
