@@ -52,6 +52,7 @@ mod origins;
 mod outages;
 mod overtime;
 mod overwrite;
+mod own_trouble;
 mod page;
 mod planted_secret;
 mod policies;

@@ -62,6 +62,15 @@ fn a_stream_that_does_not_reach_its_end_is_no_success() {
 }
 
 #[test]
+fn a_stream_without_a_stated_end_needs_a_check_of_its_body() {
+    says(
+        &load("request = '/whole'", &[]).expect(3),
+        "may have been cut short",
+    );
+    load("request = '/whole'\ncheck = \"body contains '[DONE]'\"", &[]).expect_of_run(0);
+}
+
+#[test]
 fn another_type_of_response_is_not_judged_as_a_stream() {
     says(
         &load("request = '/plain'\nstream.events = 1", &[]).expect(3),

@@ -6,8 +6,8 @@ mod tolerance;
 use std::collections::BTreeMap;
 
 use tally_history::{
-    Cause, CheckResult, Completion, Contract, Coverage, Doubt, FaultRecord, Line, LoadContract, Op, Outcome,
-    RequestRecord, Result, Window,
+    Cause, CheckResult, Completion, Contract, Coverage, Doubt, FaultRecord, Line, LoadContract, OWN_LIMIT,
+    Op, Outcome, RequestRecord, Result, Window,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -64,6 +64,8 @@ struct Responses {
     examined: Vec<u64>,
     tolerances: tolerance::Tolerances,
     undecided: Finding,
+    /// The first limit of Tally's own machine that kept a request from being sent.
+    own_limit: Option<Doubt>,
     declined: Finding,
     failed: Finding,
     recovered: Finding,
@@ -176,6 +178,10 @@ impl Responses {
 
     fn count_outcome(&mut self, op: &Op, done: &Completion) {
         let example = || request_example(op, done);
+        if self.own_limit.is_none() && done.code.as_deref() == Some(OWN_LIMIT) {
+            let parts = done.reason.as_deref().and_then(|reason| reason.split_once("; "));
+            self.own_limit = parts.map(|(limit, remedy)| Doubt::new(limit, remedy));
+        }
         match done.outcome {
             Outcome::Ok => {
                 self.succeeded += 1;
@@ -328,7 +334,7 @@ impl Checker for Responses {
                 "they count neither as successes nor as failures of the service",
             )
         });
-        let doubt = undecided.or_else(|| {
+        let doubt = self.own_limit.or(undecided).or_else(|| {
             let (load, _) = checked.iter().find(|(_, count)| *count == 0)?;
             Some(Doubt::new(
                 format!(

@@ -40,6 +40,7 @@ mod sent;
 mod shards;
 mod source;
 mod spin;
+mod stalls;
 mod standby;
 mod supply;
 mod tls;

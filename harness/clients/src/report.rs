@@ -266,12 +266,13 @@ impl Counters {
         // A request that got no connection counts against the generator, as dropped, unless the user's limit held it
         // back.
         let has_no_connection = request.failure == Some(Failure::NoConnection);
+        let has_met_own_limit = request.failure.is_some_and(Failure::is_own_limit);
         match request.error {
             Some(SendError::NeverSent | SendError::Refused) if is_queued && has_no_connection => {
                 report.refused += 1;
             }
             Some(SendError::NeverSent) => report.dropped += 1,
-            Some(SendError::Refused) if has_no_connection => report.dropped += 1,
+            Some(SendError::Refused) if has_no_connection || has_met_own_limit => report.dropped += 1,
             Some(SendError::Refused) => report.refused += 1,
             Some(SendError::Unknown) => report.unknown += 1,
             None => {}

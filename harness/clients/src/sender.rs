@@ -31,6 +31,7 @@ use crate::realtime;
 use crate::report::Counters;
 use crate::retry::Retries;
 use crate::spin::Window;
+use crate::stalls::Stalls;
 use crate::supply::Supply;
 use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
 use crate::urgency::Urgency;
@@ -133,6 +134,7 @@ pub(crate) struct Sender<'a> {
     arrivals: Arrivals,
     /// Decides whether reads may be deferred, and whether spinning is worth its cost.
     urgency: Urgency,
+    stalls: Stalls,
     /// When to check next for attempts that have timed out.
     next_sweep: u64,
     /// A reused buffer for the tickets that [`Control::on_result`] reports.
@@ -181,6 +183,7 @@ impl<'a> Sender<'a> {
             spin_window: Window::new(options.spin),
             arrivals: Arrivals::default(),
             urgency: Urgency::new(),
+            stalls: Stalls::starting_at(Clock::starting_at(options.start).now()),
             next_sweep: SWEEP_INTERVAL_NS,
             results: Vec::with_capacity(64),
         })
@@ -402,6 +405,7 @@ impl<'a> Sender<'a> {
     /// latter, if any.
     pub(crate) fn enforce_limits(&mut self) -> Option<u64> {
         let now = self.clock.now();
+        self.stalls.note_activity(now);
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL_NS;
             self.expire_attempts(now);

@@ -34,10 +34,23 @@ pub enum Failure {
     Malformed,
     /// Its head, one of its events, or a reply to commands is larger than [`crate::Options::response_limit`].
     TooLarge,
-    /// It was not sent, because no connection became free before its deadline or this machine could not open one.
+    /// It was not sent, because no connection became free before its deadline.
     NoConnection,
+    /// It was not sent, because Tally may open no more files.
+    NoFiles,
+    /// It was not sent, because this machine has no local port left.
+    NoPorts,
+    /// It was not sent, because the kernel has no memory for another socket.
+    NoMemory,
     /// The run was stopped before the request was sent or its response came.
     Stopped,
+}
+
+impl Failure {
+    /// Whether it is a limit of the machine that sends, and says nothing about the server.
+    pub const fn is_own_limit(self) -> bool {
+        matches!(self, Self::NoFiles | Self::NoPorts | Self::NoMemory)
+    }
 }
 
 /// One resolved request and its response, for whoever checks responses.

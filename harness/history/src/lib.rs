@@ -109,8 +109,8 @@ pub use metric::{
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::{COMPARISONS, utc_time};
 pub use op::{
-    Cause, Completion, Observed, Op, Outcome, REDIRECTED, RegisterOp, RequestRecord, STREAM_SAMPLES, Timing,
-    Transcript, group_sample,
+    Cause, Completion, OWN_LIMIT, Observed, Op, Outcome, REDIRECTED, RegisterOp, RequestRecord,
+    STREAM_SAMPLES, Timing, Transcript, group_sample,
 };
 pub use outage::{Lapse, Outage};
 pub use plugin::{Measurements, Plugin, PluginLine};

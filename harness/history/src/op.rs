@@ -28,6 +28,10 @@ pub const REDIRECTED: &str = "REDIRECTED";
 /// What older histories have for some of those.
 const SIGN_IN: &str = "SIGN_IN";
 
+/// The [code](Completion::code) of a request that a limit of Tally's own machine kept from being sent. Its reason is that limit,
+/// then a semicolon and the remedy.
+pub const OWN_LIMIT: &str = "OWN_LIMIT";
+
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -13,8 +13,10 @@ pub(crate) mod redirect;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_clients::{Exchange, Response, SendError, Sent};
-use tally_history::{Cause, Completion, Op, Outcome, REDIRECTED, RequestRecord, Timing, Transcript};
+use tally_clients::{Exchange, Failure, Response, SendError, Sent};
+use tally_history::{
+    Cause, Completion, OWN_LIMIT, Op, Outcome, REDIRECTED, RequestRecord, Timing, Transcript,
+};
 use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values};
 
 pub(crate) use self::evidence::describe;
@@ -171,6 +173,10 @@ fn without_response(sent: &Sent) -> Completion {
     let (cause, reason) = failure_cause(sent);
     Completion {
         cause: Some(cause),
+        code: sent
+            .failure
+            .is_some_and(Failure::is_own_limit)
+            .then(|| OWN_LIMIT.to_owned()),
         reason: Some(match sent.events {
             Some(events) => format!("{reason}, after {} event(s)", events.count),
             None => reason.to_owned(),
@@ -208,7 +214,7 @@ fn with_response(
         Err(Objection::Status)
     } else if let Err(why) = status_or_doubt {
         Err(Objection::Undecided(why))
-    } else if let Some(why) = stream::undecided_reason(loads, load, sent, response) {
+    } else if let Some(why) = stream::undecided_reason(load, sent, response) {
         Err(Objection::Undecided(why))
     } else if !is_expected && let Some(objection) = redirect_objection(loads, load, sent, response) {
         Err(objection)

@@ -6,7 +6,7 @@
 use tally_clients::{Events, Exchange, Failure, Response, Sent, StreamEnd};
 use tally_history::STREAM_SAMPLES;
 
-use crate::requests::{BoundLoad, BoundLoads};
+use crate::requests::BoundLoad;
 
 /// Why a stream with a successful status is no success, if the server ended it early.
 pub(crate) fn truncation_reason(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
@@ -27,12 +27,7 @@ pub(crate) fn truncation_reason(end: &StreamEnd, Exchange { sent, response }: &E
 }
 
 /// Why Tally cannot tell whether a response is a complete stream.
-pub(crate) fn undecided_reason(
-    loads: &BoundLoads,
-    load: &BoundLoad,
-    sent: &Sent,
-    response: &Response,
-) -> Option<String> {
+pub(crate) fn undecided_reason(load: &BoundLoad, sent: &Sent, response: &Response) -> Option<String> {
     match (&load.stream, sent.events) {
         // The step expects a stream, but the response was not read as one.
         (Some(_), None) if (200..300).contains(&response.status()) => {
@@ -51,12 +46,11 @@ pub(crate) fn undecided_reason(
         }
         // The response is a stream, and nothing would show that it was truncated.
         (None, Some(_))
-            if !loads.fault_spans.is_empty()
-                && response.header("content-length").is_none()
+            if response.header("content-length").is_none()
                 && !load.checks.iter().any(|(_, check)| check.asks_body()) =>
         {
             Some(
-                "a fault may have cut this stream short; say where it ends, as in `stream.last = \"[DONE]\"`"
+                "this stream may have been cut short; say where it ends, as in `stream.last = \"[DONE]\"`, or check its body"
                     .to_owned(),
             )
         }

@@ -76,6 +76,7 @@ impl Sender<'_> {
             }
 
             self.supply.slot_mut(id).sent.intended_ns = due;
+            self.stalls.note_activity(now);
             if now > self.deadline(id) {
                 self.supply.pop(id);
                 self.give_up(id, Failure::NoConnection, now);

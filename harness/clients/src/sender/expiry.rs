@@ -3,6 +3,8 @@
 //! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
 //! the pool. A request is *exposed* once it may have reached the server, so that a failure leaves its outcome unknown.
 
+use rustix::event::epoll::EventFlags;
+
 use super::Sender;
 use crate::codec::Message;
 use crate::connection::{Connection, InFlight, Phase, WARM_UP_ID};
@@ -19,7 +21,13 @@ impl Sender<'_> {
         for slot in 0..self.pool.slots.len() as u32 {
             let connection = &self.pool.slots[slot as usize];
             match connection.phase {
-                Phase::Open => self.cancel_expired(slot, now),
+                Phase::Open if self.find_expired(connection, now).is_some() => {
+                    // A response that has arrived is no timeout, even if this thread has had no time to read it.
+                    self.read(slot, EventFlags::IN);
+                    if self.pool.slots[slot as usize].phase == Phase::Open {
+                        self.cancel_expired(slot, now);
+                    }
+                }
                 Phase::HalfClosed(since) if now >= since + RESET_DELAY_NS => {
                     self.on_connection_lost(slot, Failure::Reset);
                 }
@@ -41,7 +49,8 @@ impl Sender<'_> {
     }
 
     fn is_timed_out(&self, started: u64, now: u64) -> bool {
-        now >= started.saturating_add(self.options.retry.attempt_timeout.as_nanos() as u64)
+        now >= (started + self.stalls.since(started))
+            .saturating_add(self.options.retry.attempt_timeout.as_nanos() as u64)
     }
 
     /// The index of a request in flight whose time is up.

@@ -171,6 +171,15 @@ impl Sender<'_> {
         self.forget_moves(id);
         let is_queued = self.options.connection_wait_is_latency && self.blocked_since.is_some();
         let slot = self.supply.slot_mut(id);
+        // A stall of this thread is in the latency of a request that it has caught in flight, and counts as lag. So does one that has
+        // kept a request from being sent at all.
+        self.stalls.note_activity(now);
+        if let stalled @ 1.. = self
+            .stalls
+            .since(slot.sent.sent_ns.unwrap_or(slot.sent.intended_ns))
+        {
+            self.counters.record_lag(stalled);
+        }
         self.in_flight -= u32::from(slot.sent.attempts > 0);
         self.counters.count_resolved(&slot.sent, is_queued);
         if let Some(live) = &self.options.live_records {
@@ -193,9 +202,12 @@ impl Sender<'_> {
         }
     }
 
-    /// When request `id` is given up. Time spent queued under the user's connection limit does not count.
+    /// When request `id` is given up. Time spent queued under the user's connection limit does not count, nor does a stall of this
+    /// thread. A request that has not begun gets no such extension, or a long stall would end in a flood of overdue requests.
     pub(super) fn deadline(&self, id: u32) -> u64 {
         let slot = self.supply.slot(id);
-        (slot.sent.intended_ns + slot.queued_ns).saturating_add(self.options.deadline.as_nanos() as u64)
+        let due = slot.sent.intended_ns;
+        let stalled = slot.sent.sent_ns.map_or(0, |_| self.stalls.since(due));
+        (due + slot.queued_ns + stalled).saturating_add(self.options.deadline.as_nanos() as u64)
     }
 }

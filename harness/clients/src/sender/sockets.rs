@@ -34,15 +34,16 @@ impl Sender<'_> {
     pub(super) fn open_for(&mut self, address: usize, id: u32, now: u64) {
         if let Err(error) = self.pool.open(address, Some(id), self.connection_owner(id), now) {
             self.last_connect_failure = now;
-            match Errno::from_io_error(&error) {
-                // Running out of file descriptors or local ports is not the server's doing.
-                Some(Errno::MFILE | Errno::NFILE | Errno::ADDRNOTAVAIL | Errno::NOMEM | Errno::NOBUFS) => {
-                    self.counters
-                        .count_malformed(format!("this machine cannot open another connection: {error}"));
-                    self.attempt_failed(id, Failure::NoConnection);
-                }
-                _ => self.connect_failed(address, id),
-            }
+            let limit = match Errno::from_io_error(&error) {
+                Some(Errno::MFILE | Errno::NFILE) => Failure::NoFiles,
+                Some(Errno::ADDRNOTAVAIL) => Failure::NoPorts,
+                // The latter is the limit on sockets that epoll watches.
+                Some(Errno::NOMEM | Errno::NOBUFS | Errno::NOSPC) => Failure::NoMemory,
+                _ => return self.connect_failed(address, id),
+            };
+            self.counters
+                .count_malformed(format!("this machine cannot open another connection: {error}"));
+            self.attempt_failed(id, limit);
         }
     }
 
@@ -226,7 +227,7 @@ impl Sender<'_> {
     }
 
     /// Reads what has arrived.
-    fn read(&mut self, slot: u32, flags: EventFlags) {
+    pub(super) fn read(&mut self, slot: u32, flags: EventFlags) {
         let is_server_closing = flags.intersects(EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR);
         let mut has_more = is_server_closing || flags.contains(EventFlags::IN);
         while has_more && self.pool.slots[slot as usize].phase == Phase::Open {

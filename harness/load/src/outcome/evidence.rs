@@ -21,6 +21,18 @@ pub(super) fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
         Some(Failure::Malformed) => (Cause::Undecided, "the response cannot be decoded"),
         Some(Failure::TooLarge) => (Cause::Undecided, "the response is larger than `max_response`"),
         Some(Failure::NoConnection) => (Cause::NoConnection, "no connection became free in time"),
+        Some(Failure::NoFiles) => (
+            Cause::Undecided,
+            "Tally has reached its limit on open files; raise `ulimit -n`, or use fewer connections",
+        ),
+        Some(Failure::NoPorts) => (
+            Cause::Undecided,
+            "this machine has no local port or address to connect from; reuse connections, or widen `net.ipv4.ip_local_port_range`",
+        ),
+        Some(Failure::NoMemory) => (
+            Cause::Undecided,
+            "this machine has no memory for another socket; use fewer connections",
+        ),
         Some(Failure::Stopped) => (Cause::Stopped, "the load was stopped"),
     }
 }
