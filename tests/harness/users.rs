@@ -326,3 +326,17 @@ fn an_empty_header_removes_an_inherited_one() {
         [[true, true, false], [false, false, true]]
     );
 }
+
+#[test]
+fn a_cookie_with_a_control_byte_spoils_neither_its_response_nor_the_next_request() {
+    let server = MockServer::on("127.0.0.1:0", |_| {
+        response(
+            "200 OK",
+            "Set-Cookie: probe=a\u{1}b\r\nSet-Cookie: session=7\r\n",
+            b"here",
+        )
+    });
+    let load = "iterations = 2\nsteps = [{ request = '/shop', check = \"body == 'here'\" }]";
+    run(&Sandbox::new(), &server, load, UNHURRIED).expect_of_run(0);
+    assert_eq!(line(server.requests().last().unwrap(), "Cookie: "), "session=7");
+}

@@ -210,7 +210,9 @@ impl CookieJar {
 fn accepted<'a>(header: &'a str, request: &[u8], is_secure: bool) -> Option<Cookie<'a>> {
     let url = url_of(head_of(request), is_secure)?;
     let cookie = Cookie::parse(header, &url).ok()?;
-    let is_well_formed = header.len() <= MAX_BYTES && !header.contains(['\r', '\n', '\0']);
+    // Sent back, a control byte would make many servers reject the request (draft RFC 6265bis, section 5.6).
+    let is_control = |c: char| c.is_ascii_control() && c != '\t';
+    let is_well_formed = header.len() <= MAX_BYTES && !header.contains(is_control);
     (is_well_formed && covers_server(&cookie, url)).then_some(cookie)
 }
 
@@ -281,6 +283,7 @@ mod tests {
                     "b=2; Domain=other.test",
                     "c=3; Secure",
                     "d",
+                    "e=5\u{1}6",
                 ],
                 "/app",
                 Some("a=1"),

@@ -273,6 +273,8 @@ impl Parser {
             let mut config = httparse::ParserConfig::default();
             config
                 .allow_obsolete_multiline_headers_in_responses(true)
+                // Some web firewalls put a control byte into a cookie on purpose.
+                .ignore_invalid_headers_in_responses(true)
                 .allow_spaces_after_header_name_in_responses(true)
                 .allow_multiple_spaces_in_response_status_delimiters(true);
             let rest = &bytes[self.offset..];
