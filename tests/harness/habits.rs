@@ -104,19 +104,19 @@ fn a_bare_row_is_its_only_value_or_an_object() {
 
 #[test]
 fn a_captured_id_replaces_the_built_in_one_in_its_load_only() {
-    let server = MockServer::on("127.0.0.1:0", |request| {
-        reply(
-            if parts(request).1 == "/x/2147483647" {
-                404
-            } else {
-                200
-            },
-            "41",
-        )
+    let title = std::sync::Mutex::new(String::new());
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, path, body), mut title) = (parts(request), title.lock().unwrap());
+        if method == "POST" {
+            body.clone_into(&mut title);
+        }
+        let status = if path == "/x/2147483647" { 404 } else { 200 };
+        reply(status, &format!(r#"{{"id": 41, "title": "{title}"}}"#))
     });
     let load = r#"iterations = 1
 headers.x-item = "{{ id }}"
-steps = [{ request = "POST /", effect = "write", capture.id = "body" }, { request = "/x/{{ id }}", check = "body == id" }]
+set.title = "{{ uuid }}"
+steps = [{ request = "POST /", body = "{{ title }}", effect = "write", capture.id = "json('$.id')" }, { request = "/x/{{ id }}", check = "json('$.id') == id" }]
 [[load]]
 name = "other"
 iterations = 1
@@ -126,7 +126,7 @@ name = "kept"
 load = "shop"
 when = "after"
 request = "/x/{{ id }}"
-that = "status == 200""#;
+that = "json('$.title') == title""#;
     run(
         &Sandbox::new(),
         &server,

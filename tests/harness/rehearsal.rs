@@ -102,7 +102,7 @@ fn a_check_for_absence_may_cover_any_request() {
 }
 
 #[test]
-fn a_store_that_drops_every_write_is_unsafe_once_the_check_is_trusted() {
+fn a_store_that_drops_every_write_cannot_be_told_from_a_wrong_check() {
     let json_lines = |body: &[u8]| response("200 X", "Content-Type: application/x-ndjson\r\n", body);
     for missing in [reply(404, ""), json_lines(b""), json_lines(b"\n")] {
         let sink = MockServer::on("127.0.0.1:0", move |request| match parts(request).0 {
@@ -112,14 +112,8 @@ fn a_store_that_drops_every_write_is_unsafe_once_the_check_is_trusted() {
         let rest = format!("{WRITES}{}", check("id", AMOUNT));
         says(
             &run(&Sandbox::new(), &sink, &rest, UNHURRIED).expect(3),
-            "`trusted = true`",
+            "the service does not store this write",
         );
-        let trusted = rest + "trusted = true";
-        says(
-            &run(&Sandbox::new(), &sink, &trusted, UNHURRIED).expect(4),
-            "3 lost",
-        );
-        run(&Sandbox::new(), &store(), &trusted, UNHURRIED).expect_of_run(0);
     }
 }
 
@@ -264,7 +258,7 @@ fn the_loss_of_everything_is_caught_however_a_missing_item_looks() {
         let server = MockServer::on("127.0.0.1:0", move |request| {
             let ((method, path, _), mut written) = (parts(request), written.lock().unwrap());
             written.extend((method == "PUT" && is_rehearsed(path)).then(|| path.to_owned()));
-            let is_there = written.iter().any(|own| own == path);
+            let is_there = method == "PUT" || written.iter().any(|own| own == path);
             reply(
                 200,
                 if is_there {
@@ -284,20 +278,22 @@ fn the_loss_of_everything_is_caught_however_a_missing_item_looks() {
 
 #[test]
 fn a_page_that_answers_every_read_shows_no_corruption() {
-    let is_written = Mutex::new(false);
+    let state = Mutex::new((false, false));
     let server = MockServer::on("127.0.0.1:0", move |request| {
-        let ((method, path, _), mut is_written) = (parts(request), is_written.lock().unwrap());
+        let ((method, path, _), mut state) = (parts(request), state.lock().unwrap());
+        let (is_written, has_load_begun) = &mut *state;
         *is_written |= method == "PUT";
-        match (is_rehearsed(path), *is_written) {
-            (true, true) => reply(200, &path[1..]),
-            (true, false) => reply(404, ""),
-            (false, _) => reply(200, "back soon"),
+        *has_load_begun |= *is_written && !is_rehearsed(path);
+        match (*has_load_begun, *is_written) {
+            (false, true) => reply(200, &path[1..]),
+            (false, false) => reply(404, ""),
+            (true, _) => reply(200, "back soon"),
         }
     });
     let rest = format!("{WRITES}{}", check("id", "body == id"));
     says(
         &run(&Sandbox::new(), &server, &rest, UNHURRIED).expect(3),
-        "gets the same reply",
+        "was not seen to work for a new item",
     );
 }
 
@@ -357,8 +353,7 @@ fn a_store_that_cannot_hold_a_rehearsed_number_is_judged_by_its_load() {
             4,
         ),
         (update(", effect = 'write'"), "body == value", 4),
-        // Unrehearsed, a step without an `effect` may be what removed the item.
-        (update(""), "body == value", 3),
+        (update(""), "body == value", 4),
     ];
     let cases = loads.iter().flat_map(|load| [(load, false), (load, true)]);
     in_turns(cases, |((load, that, exit_if_lossy), is_lossy)| {
@@ -384,4 +379,73 @@ fn a_store_that_cannot_hold_a_rehearsed_number_is_judged_by_its_load() {
             done.expect_of_run(0);
         }
     });
+}
+
+#[test]
+fn a_set_that_is_read_in_pages_shows_no_loss() {
+    for (page, drops_every, exit, words) in [(4, usize::MAX, 3, "the whole set"), (usize::MAX, 5, 4, "lost")]
+    {
+        let state = Mutex::new((0, Vec::<u64>::new()));
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let ((method, _, body), mut state) = (parts(request), state.lock().unwrap());
+            let (adds, set) = &mut *state;
+            if method == "POST" {
+                *adds += 1;
+                set.extend(body.parse::<u64>().ok().filter(|_| *adds % drops_every > 0));
+            }
+            reply(200, &json!(set[..page.min(set.len())]).to_string())
+        });
+        let rest = "model = 'set'\nkeys = 1\nrate = '30/s'\n\
+                    add = { request = 'POST /{{ key }}', body = '{{ value }}' }\n\
+                    read = { request = 'GET /{{ key }}', value = \"json('$')\" }";
+        let flags = ["--set", "phases.drain=1s"];
+        says(&run(&Sandbox::new(), &server, rest, &flags).expect(exit), words);
+    }
+}
+
+/// The store numbers its items. It shows a new item's title on every read, only on the first, or never.
+#[test]
+fn an_id_from_the_service_needs_a_mark_that_keeps_coming_back() {
+    for (reads_with_title, exit) in [(u32::MAX, 0), (1, 3), (0, 3)] {
+        let items = Mutex::new(Vec::new());
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let ((method, path, body), mut items) = (parts(request), items.lock().unwrap());
+            if method == "POST" {
+                items.push((body.to_owned(), 0));
+                return reply(200, &(items.len() - 1).to_string());
+            }
+            let Some((title, reads)) = path[1..].parse().ok().and_then(|id: usize| items.get_mut(id)) else {
+                return reply(404, "");
+            };
+            *reads += 1;
+            reply(
+                200,
+                if *reads <= reads_with_title {
+                    title.as_str()
+                } else {
+                    "a note"
+                },
+            )
+        });
+        let steps = "iterations = 3\nsteps = [{ effect = 'write', request = 'POST /', body = '{{ uuid }}', capture.note = 'body' }]";
+        let done = run(
+            &Sandbox::new(),
+            &server,
+            &format!("{steps}{}", check("note", "status == 200")),
+            UNHURRIED,
+        );
+        if exit == 0 {
+            done.expect_of_run(0);
+        } else {
+            says(&done.expect(exit), "knows an item only by its id");
+            assert_eq!(
+                server
+                    .requests()
+                    .iter()
+                    .filter(|request| request.starts_with("POST"))
+                    .count(),
+                1
+            );
+        }
+    }
 }

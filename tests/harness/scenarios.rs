@@ -178,8 +178,10 @@ fn after_rehearsal(server: &MockServer) -> Vec<String> {
 
 fn deletes_of(server: &MockServer) -> usize {
     let requests = after_rehearsal(server);
+    // A second rehearsal may follow the read-back.
     requests
         .iter()
+        .take_while(|request| !request.starts_with("GET /final"))
         .filter(|request| request.starts_with("DELETE"))
         .count()
 }

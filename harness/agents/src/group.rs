@@ -30,7 +30,6 @@ const CLOCK_SAMPLES: u32 = 5;
 pub struct AgentGroup {
     agents: Vec<AgentProcess>,
     hosts: AgentHosts,
-    clock_uncertainty: u64,
     /// In the order of `agents`.
     states: Mutex<Vec<State>>,
     changed: Condvar,
@@ -60,7 +59,6 @@ impl AgentGroup {
         Self {
             agents: Vec::new(),
             hosts,
-            clock_uncertainty: 0,
             states: Mutex::default(),
             changed: Condvar::new(),
         }
@@ -94,7 +92,7 @@ impl AgentGroup {
                 }
                 other => return Err(unexpected(agent, &other)),
             }
-            self.clock_uncertainty = self.clock_uncertainty.max(compare_clocks(agent)?);
+            compare_clocks(agent)?;
         }
         Ok(())
     }
@@ -102,11 +100,6 @@ impl AgentGroup {
     fn add(&mut self, agent: AgentProcess) {
         self.agents.push(agent);
         self.states().push(State::default());
-    }
-
-    /// By how many nanoseconds an agent's clock may differ from the harness's.
-    pub const fn clock_uncertainty(&self) -> u64 {
-        self.clock_uncertainty
     }
 
     /// Chooses the start time and sends it to all agents, after the `updates` that they need to begin.
@@ -297,8 +290,8 @@ fn unexpected(agent: &AgentProcess, frame: &Frame) -> String {
 }
 
 /// Agents start by their own wall clocks, so these must agree with the harness's to within the time at which a request
-/// counts as late. Returns the most that the two can differ, in nanoseconds.
-fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
+/// counts as late.
+fn compare_clocks(agent: &AgentProcess) -> Result<(), String> {
     // The shortest round trip so far, and the clock offset that it measured.
     let mut best = (u64::MAX, 0);
     for _ in 0..CLOCK_SAMPLES {
@@ -323,7 +316,7 @@ fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
             min_offset as f64 / 1e6
         ));
     }
-    Ok(offset + round_trip.div_ceil(2))
+    Ok(())
 }
 
 #[cfg(test)]

@@ -52,6 +52,11 @@ pub trait Generator: std::fmt::Debug + Send {
         0
     }
 
+    /// If `reply` to a read of `key` may be a full page, because no read was longer: a write that makes the whole list longer.
+    fn outgrow(&mut self, _key: u32, _reply: &Reply) -> Option<Call> {
+        None
+    }
+
     /// Whether the service is allowed to lose data, so that the final reads need not wait for missing elements.
     fn may_lose(&self) -> bool {
         false

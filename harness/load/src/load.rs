@@ -38,8 +38,6 @@ use crate::transport::Pace;
 const CANCELLED_READ_BACK_TIMEOUT: Duration = Duration::from_secs(4);
 /// During the load, read-backs run at about the load's rate divided by this.
 const READ_BACK_RATE_DIVISOR: u32 = 4;
-/// Two clocks drift apart by at most one part in this many.
-const CLOCK_DRIFT_DIVISOR: u64 = 10_000;
 
 impl ServiceClient<'_> {
     /// The load of the trial.
@@ -259,16 +257,13 @@ impl Load for ServiceLoad<'_> {
         agent::details(self.client, self.key.clone())
     }
 
-    fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
+    fn prepare(&self) -> Result<(), TrialError> {
         let contract = self.client.contract();
         self.trial.write(|writer| writer.contract(&contract));
         for scenario in self.scenarios() {
             scenario
                 .items
                 .archive_in(&self.trial.directory(), self.key.clone());
-            // Two clocks may each be off by the uncertainty, in opposite directions, and drift apart during the trial.
-            scenario.items.lock().clock_skew_ns =
-                clock_uncertainty.map_or(0, |each| 2 * each + self.trial.plan.end() / CLOCK_DRIFT_DIVISOR);
         }
         untimed::set_up(
             &self.client.loads,
@@ -285,12 +280,6 @@ impl Load for ServiceLoad<'_> {
 
     fn agent_routes(&self, endpoints: Vec<SocketAddr>) -> Option<serde_json::Value> {
         agent::updates::routes(self.client, endpoints)
-    }
-
-    fn on_agent_lost(&self) {
-        for scenario in self.scenarios() {
-            scenario.items.lock().is_incomplete = true;
-        }
     }
 
     fn send(&self) -> Result<Vec<LaneReport>, TrialError> {

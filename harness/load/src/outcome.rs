@@ -21,7 +21,7 @@ use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Val
 
 pub(crate) use self::evidence::describe;
 use self::evidence::failure_cause;
-pub(crate) use self::read_back::{decoded, found, mismatch, operands};
+pub(crate) use self::read_back::{decoded, found, looks_unwritten, operands};
 use self::redirect::Redirect;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
@@ -69,6 +69,9 @@ pub fn complete(
             completion(loads, load, request, values, exchange)
         })
     });
+    if done.needs_read_back {
+        (load.reply_forms).note((load.request_index(position), position.n), request, exchange);
+    }
     if sent.sent_ns.is_some() && done.outcome != Outcome::Ok {
         done.transcript = Some(Transcript {
             request: loads.as_sent(position),

@@ -5,12 +5,16 @@
 //! needs no further read. A *miss* is *provisional* while the write still has time to appear, or while the miss proves
 //! nothing. An *early* pass follows a fault while the load still runs.
 //!
-//! Two tests show that a check can be trusted. The *rehearsal* tries it on real items before the load, and the negative
-//! *control* tries it on an item that was never written.
+//! Each write makes a *claim*, which [`claims`] evaluates. The [`rehearsal`] sees what each step does to the claims, [`evidence`]
+//! compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts. The negative
+//! [`control`] tries the check on an item that was never written.
 
 mod blame;
+mod claims;
+mod confirm;
 mod control;
 mod deadline;
+mod doubts;
 mod evidence;
 mod interrupted;
 mod judge;
@@ -18,16 +22,11 @@ mod listing;
 mod network;
 mod overwrites;
 mod pending;
-mod reassigned;
 mod record;
 mod rehearsal;
-mod reuse;
-mod rivals;
 mod rounds;
 mod settle;
 mod subject;
-mod table;
-mod unproven;
 mod writes;
 
 use std::cell::RefCell;
@@ -91,10 +90,8 @@ struct Pass<'a> {
     /// The writes that wait for `empty_reply` to be decided.
     undecided_writes: RefCell<Writes>,
     overwrites: RefCell<Overwrites>,
-    /// Whether a deleted item that seems to be back may be that of another load or step.
-    may_find_rival_item: bool,
     /// The misses that do not prove a loss yet.
-    unproven: RefCell<unproven::Unproven>,
+    unproven: RefCell<confirm::Unproven>,
 }
 
 impl Reader<'_> {
@@ -111,14 +108,9 @@ impl Reader<'_> {
     /// # Errors
     /// If requests cannot be sent at all.
     pub fn read_all(&self, timeout: Duration, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
-        let scenarios = self.loads.loads.iter().filter_map(|load| load.scenario.as_ref());
-        for scenario in scenarios.clone() {
-            scenario.items.find_reused_keys();
-        }
-
         self.read(None, timeout, progress)?;
         self.store_rehearsal();
-        for scenario in scenarios {
+        for scenario in self.loads.loads.iter().filter_map(|load| load.scenario.as_ref()) {
             scenario.items.verify()?;
         }
         Ok(self.recorder.verify()?)
@@ -155,7 +147,7 @@ impl Reader<'_> {
                 None => self.routing_deadline(load_index, timeout).unwrap_or(0),
             };
             for (index, check) in (0..).zip(&load.read_backs) {
-                self.note_shared_requests(load_index, check, &writes);
+                self.note_shared_requests(check, &writes);
                 self.note_listed_values(check, &writes);
                 let mut pass = Pass {
                     load: load_index,
@@ -172,8 +164,6 @@ impl Reader<'_> {
                     empty_reply: EmptyReply::Undecided,
                     undecided_writes: RefCell::default(),
                     overwrites: RefCell::default(),
-                    may_find_rival_item: early_pace.is_none()
-                        && self.may_find_rival_item(load_index, check, &writes),
                     unproven: RefCell::default(),
                 };
                 writes = self.run_with_control(&mut pass, &writes)?;
@@ -221,6 +211,7 @@ impl Reader<'_> {
     fn run_with_control(&self, pass: &mut Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         let mut found = self.run_on_nodes(pass, writes)?;
         if pass.is_early || self.cx.is_cancelled() {
+            self.record_deferred(pass.unproven.take().deferred);
             return Ok(found);
         }
         found.add_all(&self.settle_unproven(pass, &found)?);
@@ -234,8 +225,6 @@ impl Reader<'_> {
             // The control has shown what an empty reply means, so the writes that got one can now be judged.
             found.add_all(&self.run_on_nodes(pass, &undecided)?);
             found.add_all(&self.settle_unproven(pass, &found)?);
-            self.check_reuse(pass, &found)?;
-            self.check_rivals(pass, &found)?;
             if pass.check.is_atomic {
                 self.read_interrupted(pass, write)?;
             }

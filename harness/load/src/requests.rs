@@ -9,13 +9,15 @@ mod checks;
 mod contracts;
 mod credentials;
 mod items;
-pub(crate) mod observations;
+mod marks;
 pub(crate) mod origins;
 mod preconditions;
 pub(crate) mod program;
 mod read_back_check;
+mod reply_forms;
 pub(crate) mod sample_replies;
 pub(crate) mod steps;
+pub(crate) mod table;
 mod tolerances;
 mod variables;
 
@@ -36,6 +38,7 @@ pub(crate) use acceptance::Acceptance;
 pub(crate) use binding::model_scope;
 pub(crate) use contracts::contracts;
 pub(crate) use items::{Item, Session, Version};
+pub(crate) use marks::Identity;
 pub(crate) use read_back_check::ReadBackCheck;
 pub(crate) use steps::BoundScenario;
 pub(crate) use variables::Assignment;
@@ -59,6 +62,7 @@ pub(crate) struct BoundLoad {
     /// The checks on its responses, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
     pub(crate) read_backs: Vec<ReadBackCheck>,
+    pub(crate) reply_forms: reply_forms::ReplyForms,
     /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
     pub(crate) has_users: bool,
     /// Where the response to a step ends, if it is a stream of events.
@@ -83,6 +87,8 @@ pub(crate) struct BoundLoad {
     pub(crate) is_rehearsed: bool,
     /// Whether its requests have `{{ n }}`, or it uses a counter such as `iteration`.
     pub(crate) sends_numbers: bool,
+    /// How many iterations its plan has; 0 if that depends on the service.
+    pub(crate) planned_iterations: u64,
 }
 
 impl BoundLoad {
@@ -127,6 +133,19 @@ impl BoundLoad {
             Some(scenario) => scenario.steps[index].line(),
             None => &self.lines[index],
         }
+    }
+
+    /// The marks that the request of `version` sent. The first is the id of its iteration, whether it sent that or not.
+    pub(crate) fn marks(&self, version: &Version) -> Vec<String> {
+        let values = version.session.values(&self.rows);
+        let mut marks = vec![values.id.to_owned()];
+        marks.extend(match &self.scenario {
+            Some(scenario) => {
+                (scenario.steps[version.step].request().bound).marks(&values, &scenario.mark_variables)
+            }
+            None => self.requests[version.step].bound.marks(&values, &[]),
+        });
+        marks
     }
 }
 
@@ -256,9 +275,9 @@ impl BoundLoads {
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let load = self.load(position.load);
-        // A scenario's write is read back with the session that its iteration left behind.
+        // A scenario's write is read back with the variables as they were then.
         if let Some(scenario) = &load.scenario
-            && let Some(session) = scenario.read_back_session(position.ordinal)
+            && let Some(session) = scenario.read_back_session(position)
         {
             return use_values(&session.values(&load.rows));
         }

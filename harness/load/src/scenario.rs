@@ -171,11 +171,8 @@ impl Behavior for ScenarioUsers<'_> {
         } = &mut self.users[user as usize];
         let scenario = self.steps.scenario;
         let versions = std::mem::take(&mut iteration.versions);
-        scenario.items.insert(
-            first_turn.position.ordinal,
-            first_turn.global_user,
-            versions,
-            &scenario.key_variables,
-        );
+        scenario
+            .items
+            .insert(first_turn.position.ordinal, first_turn.global_user, versions);
     }
 }

@@ -8,6 +8,8 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 /// The most characters of `text(...)`.
 const MAX_TEXT_LENGTH: i64 = 16 << 20;
+/// The fewest letters of a `text(...)` that is taken to be unique: they hold 56 random bits.
+pub(crate) const MIN_MARK_LENGTH: usize = 12;
 /// How far a time may be from now: a hundred years.
 const MAX_TIME_OFFSET: SignedDuration = SignedDuration::from_hours(100 * 366 * 24);
 
@@ -50,6 +52,8 @@ impl Random {
 #[derive(Clone, Debug, Default)]
 pub struct Draws {
     seed: u64,
+    /// Mixed into the seeds of [marks](Generator::is_mark).
+    salt: u64,
     /// How many seeds have been handed out.
     seeds_used: Arc<AtomicU64>,
 }
@@ -59,14 +63,21 @@ impl Draws {
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
+            salt: 0,
             seeds_used: Arc::default(),
         }
+    }
+
+    /// The same sequence, but its [marks](Generator::is_mark) differ from those with any other `salt`.
+    pub fn with_salt(self, salt: u64) -> Self {
+        Self { salt, ..self }
     }
 
     /// A copy that yields the same seeds without using them up.
     pub fn fork(&self) -> Self {
         Self {
             seed: self.seed,
+            salt: self.salt,
             seeds_used: Arc::new(self.seeds_used.load(Ordering::Relaxed).into()),
         }
     }
@@ -74,6 +85,11 @@ impl Draws {
     /// The next seed of the sequence.
     pub fn next_seed(&self) -> u64 {
         Random::new(self.seed, self.seeds_used.fetch_add(1, Ordering::Relaxed)).next_u64()
+    }
+
+    /// The next seed, for a placeholder with this `generator`.
+    pub(crate) fn seed_of(&self, generator: &Generator) -> u64 {
+        self.next_seed() ^ if generator.is_mark() { self.salt } else { 0 }
     }
 }
 
@@ -148,6 +164,15 @@ impl Generator {
     /// Whether it reads the clock, so that a request with it cannot be prepared ahead.
     pub const fn is_time(&self) -> bool {
         matches!(self, Self::Time(..))
+    }
+
+    /// Whether its values are *marks*: so unlikely to repeat that each identifies the write that sent it.
+    pub const fn is_mark(&self) -> bool {
+        match self {
+            Self::Uuid => true,
+            Self::Text(shortest, _) => *shortest >= MIN_MARK_LENGTH as i64,
+            _ => false,
+        }
     }
 
     pub(crate) fn write(&self, mut random: Random, out: &mut String) {
@@ -349,6 +374,26 @@ mod tests {
     fn the_seed_decides_the_values() {
         assert_eq!(drawn("{{ uuid }}", 1), drawn("{{ uuid }}", 1));
         assert!(drawn("{{ uuid }}", 1).is_disjoint(&drawn("{{ uuid }}", 2)));
+    }
+
+    #[test]
+    fn a_salt_changes_the_marks_and_no_other_value() {
+        let value = |template: &str, salt| {
+            let scope = Scope {
+                draws: Draws::new(1).with_salt(salt),
+                ..Scope::default()
+            };
+            let bound = Template::parse(template).unwrap().bind(&scope, Within::Text);
+            bound.unwrap().cell(&Values::NONE).text().to_owned()
+        };
+        for (template, is_mark) in [
+            ("{{ uuid }}", true),
+            ("{{ text(12) }}", true),
+            ("{{ text(11, 40) }}", false),
+            ("{{ random(1, 1000000) }}", false),
+        ] {
+            assert_eq!(value(template, 1) != value(template, 2), is_mark, "{template}");
+        }
     }
 
     #[test]

@@ -263,7 +263,10 @@ impl Name {
                 "there are no cookies here".into(),
                 "only a load with `steps` or `login` has a cookie jar".into(),
             ),
-            Self::Generated(generator) => Ok(Bound::Generated(generator.clone(), scope.draws.next_seed())),
+            Self::Generated(generator) => Ok(Bound::Generated(
+                generator.clone(),
+                scope.draws.seed_of(generator),
+            )),
             Self::Captured if scope.has_capture => Ok(Bound::Captured),
             Self::Captured => invalid(
                 "nothing was captured".into(),

@@ -80,7 +80,7 @@ fn run_load(
     }
 
     let agents = group.as_ref();
-    load.prepare(agents.map(AgentGroup::clock_uncertainty))?;
+    load.prepare()?;
     let start = match agents {
         Some(agents) => {
             let routes = load.agent_routes(deployment.moving_endpoints());
@@ -203,7 +203,6 @@ impl Running<'_> {
             drop(end_observation);
 
             if !lost_agents.is_empty() {
-                self.load.on_agent_lost();
                 self.trial
                     .write(|writer| writer.document(LOST_AGENTS, &lost_agents));
             }

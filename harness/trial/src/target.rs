@@ -151,8 +151,8 @@ pub trait Load: Sync {
         Ok(serde_json::Value::Null)
     }
 
-    /// Called before time zero is chosen, with the nanoseconds by which the clocks of agents may differ from ours.
-    fn prepare(&self, _clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
+    /// Called before time zero is chosen.
+    fn prepare(&self) -> Result<(), TrialError> {
         Ok(())
     }
 
@@ -200,9 +200,6 @@ pub trait Load: Sync {
 
     /// Waits for asynchronous results after the last request and the last fault.
     fn drain(&self) {}
-
-    /// Called after the drain if an agent may have sent requests that it did not report.
-    fn on_agent_lost(&self) {}
 
     /// The overtime: goes on sending from this process while an outage lasts. Returns at once if there is none.
     fn keep_trying(&self, _faults: &[FaultRecord]) -> Result<(), TrialError> {

@@ -52,9 +52,6 @@ pub struct ReadBack {
     /// Whether a write with an unknown outcome must be complete or absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub atomic: bool,
-    /// Whether a miss counts even if the check has never held.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub trusted: bool,
     /// Whether every node of the cluster must have the write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_all_nodes: bool,
@@ -100,8 +97,6 @@ keys! {
         read_your_writes: bool, default false;
         /// after: also read back the writes with an unknown outcome. Each must be complete or absent.
         atomic: bool, default false;
-        /// after: count missing writes as lost even if the check has never held. Otherwise such a run is inconclusive.
-        trusted: bool, default false;
         /// after: the nodes of a cluster that each write is read back from.
         nodes: Nodes, default "any";
     }
@@ -140,7 +135,6 @@ pub(crate) fn read_checks(
                 "within",
                 "read_your_writes",
                 "atomic",
-                "trusted",
                 "nodes",
             ];
             let help = "add `when = \"after\"`, or remove it";
@@ -163,7 +157,6 @@ pub(crate) fn read_checks(
             within: keys.within,
             read_your_writes: keys.read_your_writes,
             atomic: keys.atomic,
-            trusted: keys.trusted,
             on_all_nodes: keys.nodes == Nodes::All,
         });
         checks.push(ServiceCheck {

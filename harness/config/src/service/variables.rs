@@ -261,7 +261,7 @@ fn report_unset(
                     let help = if name == "id" {
                         "a variable `id` replaces the built-in `{{ id }}` in its whole load: to use both, call it `item_id`"
                     } else if is_read_back {
-                        "a read-back sees what is set by the end of the first step with an `effect`; for a second item, add a load of its own"
+                        "a read-back sees what is set by the end of the first step with an `effect`; for a second item, set the same variable again"
                     } else {
                         "it is set only later, in a step that may be skipped, or in another load: capture or set it in an earlier step that always runs, or test it with `if`"
                     };

@@ -3,7 +3,7 @@
 //! A check with `when = "after"` is a read-back: it fetches the item that an iteration wrote, to verify that the write
 //! was kept. In a scenario, the steps that write are marked with `effect`.
 
-use tally_request::{Generator, Name, Request, Template};
+use tally_request::{Name, Request, Template};
 
 use super::Places;
 use crate::diagnose::{Diagnostics, one_of};
@@ -218,14 +218,13 @@ fn unique_variables(scenario: &Scenario) -> Vec<&String> {
     unique
 }
 
-/// Whether `name` differs between iterations. `variables` are the variables known to do so. Random text is taken to be
-/// unique if it has at least 12 characters.
+/// Whether `name` differs between iterations. `variables` are the variables known to do so.
 fn is_unique(name: &Name, scenario: &Scenario, variables: &[&String]) -> bool {
     match scenario.variable(name) {
         Some(name) => variables.iter().any(|unique| *unique == name),
-        None => matches!(
-            name,
-            Name::Id | Name::Number | Name::Generated(Generator::Uuid | Generator::Text(12.., _))
-        ),
+        None => match name {
+            Name::Generated(generator) => generator.is_mark(),
+            name => matches!(name, Name::Id | Name::Number),
+        },
     }
 }

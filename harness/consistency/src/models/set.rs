@@ -61,6 +61,7 @@ impl Model for Set {
         Ok(Box::new(Clients {
             sets: Collections::new(workload, ADD, &[(READ, true)]),
             max_elements: workload.writes_per_key,
+            longest_read: 0,
         }))
     }
 
@@ -86,6 +87,8 @@ struct Clients {
     sets: Collections,
     /// A set of this size is replaced by a new key.
     max_elements: u32,
+    /// The most elements that a read of any key has returned.
+    longest_read: usize,
 }
 
 impl Generator for Clients {
@@ -99,7 +102,9 @@ impl Generator for Clients {
     }
 
     fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
-        self.sets.apply(call, ended.applied()?.elements());
+        let elements = ended.applied()?.elements();
+        self.longest_read = self.longest_read.max(elements.len());
+        self.sets.apply(call, elements);
         None
     }
 
@@ -109,6 +114,11 @@ impl Generator for Clients {
 
     fn missing(&self, key: u32, reply: &Reply) -> usize {
         self.sets.missing(key, reply)
+    }
+
+    fn outgrow(&mut self, key: u32, reply: &Reply) -> Option<Call> {
+        let length = reply.elements().len();
+        (length > 0 && length == self.longest_read).then(|| self.sets.call(ADD, key))
     }
 }
 
@@ -270,7 +280,7 @@ impl Element {
                     history.subject(witness),
                     history.name(witness)
                 ),
-                "the service has to be available after the last add, so that the set can be read",
+                "the service has to be available after the last add, and `read` has to return the whole set: if it returns a page, keep `writes_per_key` below its size",
             );
         }
 

@@ -29,8 +29,6 @@ pub(crate) fn receive(loads: &BoundLoads, key: &SealingKey, body: &[u8]) -> Opti
     let (load, iteration, user, versions): (usize, u32, u32, Vec<Version>) =
         serde_json::from_slice(&key.open(body)?).ok()?;
     let scenario = loads.loads.get(load)?.scenario.as_ref()?;
-    scenario
-        .items
-        .insert(iteration, user, versions, &scenario.key_variables);
+    scenario.items.insert(iteration, user, versions);
     Some(())
 }

@@ -1,7 +1,8 @@
 //! Reads the final state of a consistency model after the load: every key is read, or every queue is emptied.
 //!
 //! A key that lacks elements is read again, until nothing new has appeared for the length of the drain phase. The
-//! read that the checker may take as the final state is marked `final` in the history.
+//! read that the checker may take as the final state is marked `final` in the history. One that may be only the first
+//! page of a set is not.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -143,6 +144,7 @@ fn read_keys(
     let mut fewest_missing = BTreeMap::new();
     let mut records = Vec::new();
     let mut deadline = transport.now() + nanos(drain);
+    let mut overdue = Vec::new();
     if pending.is_empty() {
         return Ok((records, true));
     }
@@ -207,18 +209,7 @@ fn read_keys(
             deadline = transport.now() + nanos(drain);
         } else if is_last_round && !cx.is_cancelled() {
             is_complete = false;
-            // The missing elements have had their time, so a read sent after the deadline is final.
-            for call in pending.drain(..) {
-                if let Some(Attempt {
-                    record,
-                    reply: Some(reply),
-                    ..
-                }) = latest_attempts.get_mut(&call.key)
-                    && record.done.timing.sent >= Some(deadline)
-                {
-                    mark_final(record, reply, is_queue);
-                }
-            }
+            overdue = std::mem::take(&mut pending);
         }
         Ok(if pending.is_empty() {
             Round::Done
@@ -229,8 +220,84 @@ fn read_keys(
         })
     })?;
 
+    // The missing elements have had their time, so a read sent after the deadline is final.
+    overdue.retain(|call| {
+        (latest_attempts.get(&call.key))
+            .is_some_and(|attempt| attempt.record.done.timing.sent >= Some(deadline))
+    });
+    records.extend(mark_overdue(
+        model,
+        reader,
+        (&overdue, node),
+        &mut latest_attempts,
+    )?);
     records.extend(latest_attempts.into_values().map(|attempt| attempt.record));
     Ok((records, is_complete))
+}
+
+/// Marks the latest attempt of each of the `reads` as final, unless it may be a full page. Returns the records of the writes
+/// that it took to find that out.
+fn mark_overdue(
+    model: &ModelLoad<'_>,
+    reader: &Reader<'_>,
+    (reads, node): (&[Call], Option<u16>),
+    latest_attempts: &mut BTreeMap<u32, Attempt>,
+) -> Result<Vec<RequestRecord>, TrialError> {
+    let mut writes = Vec::new();
+    // All reads that may be full are equally long, so one that stays so speaks for the others.
+    let mut is_paged = false;
+    for read in reads {
+        let Some(latest) = latest_attempts.get_mut(&read.key) else {
+            continue;
+        };
+        let outgrow = |reply| model.state().generator.outgrow(read.key, reply);
+        if latest.reply.as_ref().and_then(outgrow).is_some() {
+            is_paged = is_paged || !outgrows(model, reader, (read, node), latest, &mut writes)?;
+            if is_paged {
+                continue;
+            }
+        }
+        if let Some(reply) = &latest.reply {
+            mark_final(&mut latest.record, reply, model.spec.consumes());
+        }
+    }
+    Ok(writes)
+}
+
+/// Whether further writes make the reply to `read` longer than the `latest`, which then was no full page and is replaced. The
+/// writes are added to `records`.
+fn outgrows(
+    model: &ModelLoad<'_>,
+    reader: &Reader<'_>,
+    (read, node): (&Call, Option<u16>),
+    latest: &mut Attempt,
+    records: &mut Vec<RequestRecord>,
+) -> Result<bool, TrialError> {
+    let (transport, cx) = (reader.transport, reader.cx);
+    let deadline = transport.now() + nanos(model.plan.phases.drain);
+    let length = |attempt: &Attempt| attempt.reply.as_ref().map_or(0, |reply| reply.elements().len());
+    let mut has_grown = false;
+    reader.in_rounds(&|| {}, || {
+        let is_last_round = transport.now() >= deadline;
+        // Each round writes anew, because the service may drop some writes.
+        let write =
+            (latest.reply.as_ref()).and_then(|reply| model.state().generator.outgrow(read.key, reply));
+        for (_, attempt) in send(model, write.as_slice(), transport, None, cx)? {
+            records.push(attempt.record);
+        }
+        for (_, attempt) in send(model, std::slice::from_ref(read), transport, node, cx)? {
+            if length(&attempt) > length(latest) {
+                *latest = attempt;
+                has_grown = true;
+            }
+        }
+        Ok(if has_grown || is_last_round {
+            Round::Done
+        } else {
+            Round::Wait { deadline }
+        })
+    })?;
+    Ok(has_grown)
 }
 
 /// Marks a successful read as showing the final state, unless its queue is not empty yet. Returns whether it is

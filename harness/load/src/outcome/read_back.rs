@@ -9,7 +9,6 @@ use tally_request::{CheckOutcome, ResponseView, Status, Values};
 
 use super::evidence::failure_cause;
 use crate::empty_reply::Empty;
-use crate::requests::observations::Mismatch;
 use crate::requests::{BoundLoads, ReadBackCheck};
 
 /// What the response to a read-back shows about the write, and why. `unwritten_reply` is the kind of empty reply that an
@@ -41,7 +40,7 @@ pub(crate) fn found(
 }
 
 /// Whether the values that the check reads from this reply equal those that it read for an item that was never written.
-fn looks_unwritten(check: &ReadBackCheck, exchange: &Exchange) -> bool {
+pub(crate) fn looks_unwritten(check: &ReadBackCheck, exchange: &Exchange) -> bool {
     let absent = check.unwritten_item_values.get();
     absent.is_some() && operands(check, exchange).as_ref() == absent
 }
@@ -52,32 +51,6 @@ pub(crate) fn operands(check: &ReadBackCheck, exchange: &Exchange) -> Option<Vec
         let parts = check.count.iter().chain([&check.that]);
         Some(parts.flat_map(|part| part.operands(view)).collect())
     })
-}
-
-/// How a reply fails the check, given what was `found` in it.
-pub(crate) fn mismatch(
-    check: &ReadBackCheck,
-    exchange: &Exchange,
-    values: &Values<'_>,
-    found: Found,
-) -> Mismatch {
-    if check.is_listing || Empty::of(&check.request, exchange).is_some() {
-        return Mismatch {
-            state: found,
-            clauses: Vec::new(),
-        };
-    }
-
-    let clauses = decoded(check, exchange, |view| Some(check.that.clauses(view, values))).unwrap_or_default();
-    // A field that a later step adds is missing, but the item is there if another field is right.
-    let is_partial = found == Found::Gone
-        && clauses
-            .iter()
-            .any(|clause| clause.holds && clause.operands.iter().any(|value| !value.is_empty()));
-    Mismatch {
-        state: if is_partial { Found::Changed } else { found },
-        clauses,
-    }
 }
 
 /// Whether the check expects one status of success and got another, such as 207 for 200. That shows no wrong value.

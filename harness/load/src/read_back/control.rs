@@ -82,20 +82,6 @@ impl Reader<'_> {
         Ok(empty_reply)
     }
 
-    /// Records that the check proves nothing about request `n`, for the reason in `detail`.
-    pub(super) fn fail_control(&self, pass: &Pass<'_>, n: u32, detail: String) {
-        let record = ReadBack {
-            n: n.into(),
-            check: pass.check_index,
-            at: self.transport.now(),
-            control: true,
-            found: Found::Kept,
-            detail,
-            ..ReadBack::default()
-        };
-        self.recorder.writer.write(|writer| writer.read_back(record));
-    }
-
     /// Reads an item like that of `write` with the unused number `n`. Unlike the control, this also makes up a key from `data`.
     pub(super) fn read_unwritten(
         &self,
@@ -132,16 +118,14 @@ impl Reader<'_> {
         n: u64,
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
-        let load = subject.write.position.load;
-        subject.with_values(|values| self.with_unwritten_values(subject.check, load, values, n, use_values))
+        subject.with_values(|values| self.with_unwritten_values(subject.check, values, n, use_values))
     }
 
     /// Makes up the values of an item that was never written: a copy of `values` with the number `n` and with unused ids.
     /// `use_values` gets that copy, and whether the check's request is then valid and names another item.
-    pub(super) fn with_unwritten_values<T>(
+    fn with_unwritten_values<T>(
         &self,
         check: &ReadBackCheck,
-        load: u16,
         values: &Values<'_>,
         n: u64,
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
@@ -154,7 +138,7 @@ impl Reader<'_> {
                 || (*name == Name::Captured && unwritten_capture.is_some())
         });
         let mut variables = values.variables.to_vec();
-        for index in scenario::item_variables(self.loads, load, check) {
+        for &index in &check.key_variables {
             let Some(cell) = values.variables.get(index) else {
                 continue;
             };
@@ -293,7 +277,7 @@ fn last_word(id: &str) -> Range<usize> {
 }
 
 /// The number at the end of `id`, if it is taken as serial: it has up to nine digits, and so is below [`UNWRITTEN_NUMBER`].
-pub(super) fn serial_number(id: &str) -> Option<u32> {
+fn serial_number(id: &str) -> Option<u32> {
     let word = &id[last_word(id)];
     word.parse().ok().filter(|_| word.len() < 10)
 }

@@ -1,209 +1,341 @@
-//! The rule for every read-back: an item must be as its write left it, or as a later change may have.
+//! The rule for every read-back: the facts that a write flipped in the rehearsal must still be so, unless another step of its
+//! iteration explains why not.
 //!
-//! A reply is checked with the values of each version that matters to the check, which shows the version that the service
-//! holds. For example, an iteration creates an order, updates it, and sends a delete that times out. The updated order and a
-//! missing order are both correct. The order as it was created shows that the update was lost.
+//! For example, an iteration creates an order, updates it, and sends a delete that times out. The creation made the order
+//! appear, and the update made its title match. If the order is missing, the delete explains both. If it has its first title,
+//! nothing explains that, and the update is lost.
+
+use std::cell::OnceCell;
 
 use tally_clients::Exchange;
 use tally_config::Effect;
 use tally_history::{Change, Found};
 
-use super::control::demands_absence;
-use super::subject::{RelevantChange, Subject};
+use super::claims::{Claims, Row};
+use super::subject::Subject;
 use crate::empty_reply::Empty;
-use crate::outcome;
-use crate::requests::observations::{Mismatch, Observations, Renaming};
+use crate::requests::table::{Encounter, Entry, Fact, Flips, Path};
 
-/// One reply, checked against every relevant version of its item.
+/// What a reply shows of a write.
+pub(super) struct Finding {
+    pub(super) found: Found,
+    pub(super) why: String,
+    /// The check has been seen to give another result after such steps, so this miss is not the check's fault.
+    pub(super) is_proven: bool,
+    /// The miss is an item that should be gone.
+    pub(super) is_return: bool,
+}
+
+impl Finding {
+    const fn new(found: Found, why: String) -> Self {
+        Self {
+            found,
+            why,
+            is_proven: true,
+            is_return: false,
+        }
+    }
+}
+
+/// A fact that must have a certain value because of one version.
+#[derive(Clone, Copy)]
+struct Promise {
+    version: usize,
+    fact: Fact,
+    value: bool,
+    is_rehearsed: bool,
+}
+
+/// One reply, checked against the claims of an iteration.
 pub(super) struct Evidence<'a> {
     subject: &'a Subject<'a>,
-    changes: Vec<RelevantChange<'a>>,
-    /// The result of the check with the values of each of `changes`.
-    results: Vec<(Found, String)>,
-    /// How the check fails with each of `changes`; empty unless it fails with all of them.
-    mismatches: Vec<Mismatch>,
+    claims: Claims<'a>,
+    reply: &'a Exchange,
+    missing: Option<Empty>,
+    rows: Vec<OnceCell<Row>>,
 }
 
 impl<'a> Evidence<'a> {
     /// `missing` is the kind of empty reply that is a miss even if it passes the check.
-    pub(super) fn new(subject: &'a Subject<'a>, reply: &Exchange, missing: Option<Empty>) -> Self {
-        let (check, changes) = (subject.check, subject.changes());
-        let values = (changes.iter()).map(|change| change.version.session.values(&subject.load.rows));
-        let found = |values| outcome::found(subject.loads, check, reply, &values, missing);
-        let results: Vec<_> = values.clone().map(found).collect();
-        let mut mismatches = Vec::new();
-        if (results.iter()).all(|(found, _)| matches!(found, Found::Gone | Found::Changed)) {
-            for (values, (found, _)) in values.zip(&results) {
-                mismatches.push(outcome::mismatch(check, reply, &values, *found));
-            }
-        }
+    pub(super) fn new(subject: &'a Subject<'a>, reply: &'a Exchange, missing: Option<Empty>) -> Self {
         Self {
             subject,
-            changes,
-            results,
-            mismatches,
+            claims: subject.claims(),
+            reply,
+            missing,
+            rows: subject.item.versions.iter().map(|_| OnceCell::new()).collect(),
         }
     }
 
-    /// Whether the reply shows no version of the item.
-    pub(super) const fn is_absent(&self) -> bool {
-        !self.mismatches.is_empty()
+    fn row(&self, version: usize) -> &Row {
+        self.rows[version].get_or_init(|| self.claims.row(version, self.reply, self.missing))
+    }
+
+    pub(super) fn own_row(&self) -> &Row {
+        self.row(self.subject.own)
+    }
+
+    /// Whether the reply passes the check with the values of any version of the item.
+    pub(super) fn holds_for_any(&self) -> bool {
+        let mut versions = self.claims.of_item(self.subject.own).rev();
+        self.own_row().holds() || versions.any(|version| self.row(version).holds())
+    }
+
+    /// The versions of the write's item that follow it.
+    fn later_versions(&self) -> impl Iterator<Item = usize> {
+        let own = self.subject.own;
+        self.claims.of_item(own).filter(move |version| *version > own)
+    }
+
+    /// Whether the check would also pass if the write had been lost.
+    pub(super) fn is_overwritten(&self) -> bool {
+        let claims = &self.claims;
+        let replaces = |version: usize| {
+            let (entry, is_declared) = (claims.entry(version), claims.versions[version].effect.is_some());
+            claims.versions[version].is_acknowledged
+                && (entry.is_some_and(|entry| entry.change == Some(Change::Delete))
+                    || (is_declared && entry.is_none_or(Entry::is_visible)))
+        };
+        // A deleted item looks as if it had never been created.
+        let leaves_nothing = self.promises().iter().all(|promise| !promise.value)
+            && (claims.versions.iter()).any(|version| version.effect == Some(Effect::Write));
+        leaves_nothing || self.later_versions().any(replaces)
+    }
+
+    /// What `version` does to its own claim, and whether that was rehearsed. Without a rehearsal, it is taken at its word.
+    fn flips(&self, version: usize) -> (Flips, bool) {
+        let versions = self.claims.versions;
+        let Some(entry) = self.claims.entry(version) else {
+            let declared = versions[version]
+                .effect
+                .map(|effect| (Fact::Holds, effect == Effect::Write));
+            return (declared.into_iter().collect(), false);
+        };
+        let path: Path = versions[..version].iter().map(|earlier| earlier.step).collect();
+        let (flips, is_rehearsed) = entry.flips_after(&path).unzip();
+        (flips.cloned().unwrap_or_default(), is_rehearsed.unwrap_or(true))
+    }
+
+    /// What the write promises. A step without an `effect` is not read back itself, so the write before it covers it.
+    fn promises(&self) -> Vec<Promise> {
+        let (claims, own) = (&self.claims, self.subject.own);
+        let undeclared = self
+            .later_versions()
+            .take_while(|version| claims.versions[*version].effect.is_none());
+        let covered = [own].into_iter().chain(undeclared);
+        let mut promises = Vec::new();
+        for version in covered.filter(|version| claims.versions[*version].is_acknowledged) {
+            let (mut flips, is_rehearsed) = self.flips(version);
+            // An update may have happened to send one of the old values in the rehearsal, which then flipped nothing.
+            if let Some(entry) = claims
+                .entry(version)
+                .filter(|entry| entry.change == Some(Change::Update))
+                && let Some(previous) = claims.of_item(own).rfind(|earlier| *earlier < version)
+            {
+                let is_outdated =
+                    |fact: &&Fact| matches!(fact, Fact::Clause(_)) && self.row(previous).has(**fact);
+                flips.extend(
+                    entry
+                        .true_after
+                        .iter()
+                        .filter(is_outdated)
+                        .map(|fact| (*fact, true)),
+                );
+            }
+            let is_declared_delete = claims.versions[version].effect == Some(Effect::Delete);
+            promises.extend(flips.into_iter().map(|(fact, value)| Promise {
+                version,
+                fact,
+                value,
+                // Whatever came before, a write leaves an item and a delete removes it.
+                is_rehearsed: is_rehearsed
+                    || (claims.entry(version).is_some()
+                        && (is_declared_delete || (fact == Fact::Shown && value))),
+            }));
+        }
+        promises
+    }
+
+    /// Whether the clause `fact` reads a value that the item had before `version` in the rehearsal.
+    fn has_earlier_value(&self, version: usize, fact: Fact) -> bool {
+        let (Fact::Clause(index), Some(entry)) = (fact, self.claims.entry(version)) else {
+            return false;
+        };
+        let clause = self.row(version).clauses.get(index);
+        clause.is_some_and(|clause| entry.earlier_values.contains(&(index, clause.operands.clone())))
+    }
+
+    fn is_broken(&self, promise: Promise) -> bool {
+        // `state == 'paid'` fails for a deleted item, but also for one that is back as it was before its payment.
+        self.row(promise.version).has(promise.fact) != promise.value
+            || (!promise.value && self.has_earlier_value(promise.version, promise.fact))
+    }
+
+    /// Whether the reply shows all that `version` does.
+    fn is_applied(&self, version: usize) -> bool {
+        let (flips, _) = self.flips(version);
+        flips
+            .iter()
+            .all(|(fact, value)| self.row(version).has(*fact) == *value)
+    }
+
+    /// Whether the version `other` is a reason why `promise` is not kept.
+    fn explains(&self, other: usize, promise: Promise) -> bool {
+        let Promise { fact, value, .. } = promise;
+        let (claims, check) = (&self.claims, self.subject.check);
+        let (version, entry) = (&claims.versions[other], claims.entry(other));
+        let is_same_item = claims.items[other] == claims.items[promise.version];
+        if other <= promise.version {
+            // An attempt without a response may take effect after later steps.
+            let is_late = other < promise.version && version.may_be_late && is_same_item;
+            return is_late && !self.flips(other).0.is_empty() && self.is_applied(other);
+        }
+
+        let encounter = Encounter {
+            is_same_item,
+            fact,
+            value,
+        };
+        let undoes = entry.and_then(|entry| entry.undoes(claims.versions[promise.version].step, encounter));
+        if undoes == Some(true) {
+            // An acknowledged step has to answer for its own promises. Any other must be seen to have happened.
+            return version.is_acknowledged || !is_same_item || self.is_applied(other);
+        }
+        if !is_same_item {
+            return false;
+        }
+
+        let row = self.row(other);
+        if version.effect == Some(Effect::Delete)
+            || entry.is_some_and(|entry| entry.change == Some(Change::Delete))
+        {
+            // A service may purge an item that it has marked as deleted. A listing has several entries of one iteration.
+            let is_gone = if entry.is_some() {
+                !row.is_shown
+            } else {
+                !row.holds()
+            };
+            return value && is_gone && !(check.is_listing && undoes.is_some());
+        }
+        let may_replace = match entry {
+            Some(entry) => !entry.accumulates.contains(&fact),
+            None => !check.observed().accumulating_steps.contains(&version.step),
+        };
+        let is_write = version.effect.is_some() || self.subject.load.sets_compared_variable(version.step);
+        is_write
+            && may_replace
+            && !matches!(fact, Fact::Mark(_))
+            && row.has(fact)
+            && (value || undoes.is_none())
     }
 
     /// Decides whether the reply shows a state that is allowed after the write, and if not, why.
-    pub(super) fn judge(&self) -> (Found, String) {
-        let observed = &*self.subject.check.observed();
-        let required = self.required_change();
-        if self.shows_allowed_version(required, observed) || self.ended_unfinished(required, observed) {
-            return (Found::Kept, String::new());
+    pub(super) fn judge(&self) -> Finding {
+        let (subject, claims, own) = (self.subject, &self.claims, self.own_row());
+        if matches!(own.found, Found::Unknown | Found::Doubled) {
+            return Finding {
+                is_proven: subject.is_check_known(),
+                ..Finding::new(own.found, own.why.clone())
+            };
         }
-        match (self.first_with(Found::Unknown)).or_else(|| self.first_with(Found::Doubled)) {
-            Some(index) => self.results[index].clone(),
-            None => self.explain_miss(required, observed),
+
+        let broken = self.promises().into_iter().filter(|promise| {
+            self.is_broken(*promise)
+                && !(0..claims.versions.len()).any(|other| self.explains(other, *promise))
+        });
+        let Some(promise) = broken.min_by_key(|promise| !promise.is_rehearsed) else {
+            return Finding::new(Found::Kept, String::new());
+        };
+
+        let needs_response = |version: &usize| {
+            let version = &claims.versions[*version];
+            !version.is_acknowledged && subject.load.captures(version.step, &subject.check.variables)
+        };
+        if let Some(unanswered) = self.later_versions().find(needs_response) {
+            let step = self.step_name(unanswered);
+            let why = format!("the step `{step}` was not acknowledged, so it is not known what to expect");
+            return Finding::new(Found::Unknown, why);
+        }
+
+        let (found, why) = self.describe(promise);
+        let are_later_steps_rehearsed =
+            (subject.own..claims.versions.len()).all(|version| claims.entry(version).is_some());
+        // A step that was not rehearsed may have renamed the item, and only a lag have let others be found under the old name.
+        let may_be_renamed = (subject.own..claims.versions.len()).any(|version| {
+            claims.entry(version).is_none() && claims.places[version] != claims.places[subject.own]
+        });
+        let (step, path) = subject.path();
+        let acknowledged = claims.versions.iter().filter(|version| version.is_acknowledged);
+        let acknowledged_path = acknowledged.map(|version| version.step).collect();
+        let was_found = |path: Path| subject.check.observed().found_paths.contains(&(step, path));
+        Finding {
+            found,
+            why,
+            is_proven: (promise.is_rehearsed || was_found(acknowledged_path))
+                && (are_later_steps_rehearsed || (!may_be_renamed && was_found(path))),
+            is_return: !promise.value,
         }
     }
 
-    /// The name of an unacknowledged step at the end of the iteration, whose response is needed to know where the item is
-    /// or what it should contain.
-    pub(super) fn unanswered_step(&self) -> Option<&str> {
-        let scenario = self.subject.scenario?;
-        let unanswered = self.changes.iter().find(|change| {
-            change.index > self.subject.item.latest
-                && !change.version.is_acknowledged
-                && scenario.steps[change.version.step].needs_response
-        })?;
-        Some(self.subject.load.step_name(unanswered.version.step))
-    }
-
-    /// Adds what the reply shows about the check, for the flows that the rehearsal did not take.
+    /// Notes that the write was found, which shows that the check works after such steps.
     pub(super) fn learn(&self, has_content: bool) {
-        let (subject, changes, check) = (self.subject, &self.changes, self.subject.check);
-        for step in subject.later_creations() {
-            check
-                .observed()
-                .renamings
-                .entry(step)
-                .or_insert(Renaming::SecondItem);
-        }
-
-        let Some(last) = changes.iter().rposition(|change| change.is_certain) else {
-            return;
+        let (subject, claims) = (self.subject, &self.claims);
+        let compared = |version: usize| {
+            let values = claims.versions[version].session.values(&subject.load.rows);
+            subject.check.compared_values(&values).collect::<Vec<_>>()
         };
-        let (found, _) = self.results[last];
-        let wants_absence = || subject.with_values(|values| demands_absence(subject.load, check, values));
-        // Only a read that agrees with the last certain change shows how a correct service responds.
-        match changes[last].effect {
-            Effect::Write if found == Found::Kept && (has_content || wants_absence()) => {
-                let mut observed = check.observed();
-                observed.has_seen_content |= has_content;
-                if last > 0 && changes[last - 1].effect == Effect::Write {
-                    // The write is visible to the check if the values of the write before it no longer pass.
-                    observed.note_visibility(changes[last].version.step, self.results[last - 1].0.is_miss());
-                }
-            }
-            Effect::Delete if self.is_absent() => {}
-            Effect::Write | Effect::Delete => return,
-        }
-        if (subject.item.versions.iter()).all(|version| version.is_acknowledged) {
-            check.observed().note_state(&subject.steps(), found);
-        }
-    }
-
-    /// The index of the first change with whose values the check has the result `wanted`.
-    pub(super) fn first_with(&self, wanted: Found) -> Option<usize> {
-        self.results.iter().position(|(found, _)| *found == wanted)
-    }
-
-    /// The index of the change that the reply must show, unless it shows a later or a delayed one.
-    fn required_change(&self) -> usize {
-        let is_own = |change: &RelevantChange<'_>| change.version.n == self.subject.write.position.n;
-        let own_index = (self.changes.iter().position(is_own)).unwrap_or(self.changes.len() - 1);
-        // A step without an `effect` is not read back itself, so the read-back of the write before it covers it.
-        let undeclared = self.changes[own_index + 1..]
-            .iter()
-            .take_while(|change| change.version.effect.is_none());
-        let covered = &self.changes[..=own_index + undeclared.count()];
-        covered.iter().rposition(|change| change.is_certain).unwrap_or(0)
-    }
-
-    /// Whether the item is back, although the steps up to its version `last` removed it.
-    fn has_reappeared_after(&self, last: usize, observed: &Observations) -> bool {
-        // A write that timed out may have been applied after the delete.
-        let has_late_write = self
-            .changes
-            .iter()
-            .any(|change| change.effect == Effect::Write && change.version.may_be_late);
-        let steps_taken = self.subject.steps();
-        !has_late_write
-            && self
-                .mismatches
-                .iter()
-                .any(|reply| observed.has_reappeared(&steps_taken[..=last], reply))
-    }
-
-    /// Whether the reply shows the change `required`, a later one, or an earlier one that may have been delayed.
-    fn shows_allowed_version(&self, required: usize, observed: &Observations) -> bool {
-        let mut allowed = self
-            .changes
-            .iter()
-            .enumerate()
-            .filter(|(index, change)| *index >= required || change.version.may_be_late);
-        allowed.any(|(index, change)| match change.effect {
-            Effect::Write => self.results[index].0 == Found::Kept,
-            Effect::Delete => {
-                let Subject { scenario, item, .. } = self.subject;
-                (self.is_absent() && !self.has_reappeared_after(change.index, observed))
-                    || scenario.is_some_and(|scenario| scenario.items.is_reused(item, change.version.span.0))
-            }
-        })
-    }
-
-    /// Whether the iteration may have ended on its way to the state that the check wants.
-    fn ended_unfinished(&self, required: usize, observed: &Observations) -> bool {
-        let steps_taken = self.subject.steps();
-        let ends = (self.changes[required].index..steps_taken.len())
-            .filter(|last| !self.has_reappeared_after(*last, observed));
-        let mut states = ends.filter_map(|last| observed.state_after(&steps_taken[..=last]));
-        self.is_absent()
-            && states.any(|state| state == Found::Gone || state == self.mismatches[required].state)
-    }
-
-    /// Says what the reply shows instead of the change `required`.
-    fn explain_miss(&self, required: usize, observed: &Observations) -> (Found, String) {
-        let (changes, results) = (&self.changes, &self.results);
-        let is_unfinished = |reply: &Mismatch| changes.len() > 1 && observed.is_unfinished(reply);
-        let (_, check_failure) = &results[required];
-        let step_name = |index: usize| self.subject.load.step_name(changes[index].version.step);
-        let step = step_name(required);
-        // The values of a step without an `effect` go into later writes, although the service may always ignore them.
-        let is_ignored = |index: &usize| {
-            let step = changes[*index].version.step;
-            !changes[*index].is_certain
-                && results[*index].0.is_miss()
-                && observed.changes.get(&step) == Some(&Change::Unchanged)
-                && observed.sees_effect_of(step) != Some(true)
+        let adds = |version: &usize| {
+            claims.entry(*version).is_none()
+                && self.own_row().holds()
+                && self.row(*version).holds()
+                && compared(*version) != compared(subject.own)
         };
-        let why = match (self.first_with(Found::Kept), changes[required].effect) {
-            (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => {
-                let why = format!(
-                    "the check wants the values of the step `{}`, which was never seen to change an item",
-                    step_name(index)
-                );
-                return (Found::Unknown, why);
+        let accumulating: Vec<_> = self.later_versions().filter(adds).collect();
+        subject.load.reply_forms.note_found(subject.request());
+        let has_seen_content = has_content && self.own_row().holds();
+
+        let mut table = subject.check.observed();
+        table.has_seen_content |= has_seen_content;
+        let path = subject.path();
+        if claims.versions.iter().all(|version| version.is_acknowledged)
+            && path.1.is_disjoint(&table.unclear_steps)
+        {
+            table.found_paths.insert(path);
+        }
+        (table.accumulating_steps).extend(accumulating.iter().map(|version| claims.versions[*version].step));
+    }
+
+    fn step_name(&self, version: usize) -> &str {
+        self.subject.load.step_name(self.claims.versions[version].step)
+    }
+
+    /// Says what the reply shows instead of `promise`. The write is `Changed` only if no step accounts for the value there.
+    fn describe(
+        &self,
+        Promise {
+            version, fact, value, ..
+        }: Promise,
+    ) -> (Found, String) {
+        let (row, step) = (self.row(version), self.step_name(version));
+        let failure = &row.why;
+        let mut others = self.claims.of_item(version).rev();
+        let why = if !value {
+            format!("the item is still there, although the step `{step}` deleted it")
+        } else if row.is_shown && matches!(fact, Fact::Mark(_)) {
+            format!("the item lacks a value that only the step `{step}` sent")
+        } else if let Some(other) = others.find(|other| self.row(*other).has(fact)) {
+            let name = self.step_name(other);
+            if other < version {
+                format!("the item is as the step `{name}` left it, without the later `{step}`: {failure}")
+            } else {
+                format!(
+                    "the item has the values of the step `{name}`, but not those of the earlier `{step}`: {failure}"
+                )
             }
-            (kept, Effect::Delete)
-                if kept.is_some() || self.has_reappeared_after(changes[required].index, observed) =>
-            {
-                format!("the item is still there, although the step `{step}` deleted it")
-            }
-            (Some(older), Effect::Write) => format!(
-                "the item is as the step `{}` left it, without the later `{step}`: {check_failure}",
-                step_name(older)
-            ),
-            (None, Effect::Write) if self.mismatches.iter().any(is_unfinished) => {
-                format!("the item is as it was before the step `{step}`: {check_failure}")
-            }
-            _ => return results[required].clone(),
+        } else if self.has_earlier_value(version, fact) {
+            format!("the item is as it was before the step `{step}`: {failure}")
+        } else {
+            return (row.found, failure.clone());
         };
         (Found::Gone, why)
     }

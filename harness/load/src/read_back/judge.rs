@@ -2,10 +2,10 @@
 //! has to confirm that.
 
 use tally_clients::Exchange;
-use tally_config::Effect;
 use tally_history::Found;
 
-use super::control::EmptyReply;
+use super::confirm::Proof;
+use super::control::{EmptyReply, demands_absence};
 use super::evidence::Evidence;
 use super::pending::Pending;
 use super::subject::Subject;
@@ -13,59 +13,84 @@ use super::{Pass, Reader};
 use crate::empty_reply::Empty;
 use crate::scenario::read_back::{may_be_turned_away, review_session};
 
+/// What a response shows of a write.
+pub(super) struct Judgement {
+    pub(super) found: Found,
+    pub(super) why: String,
+    pub(super) proof: Proof,
+    /// The check would also pass if the write had been lost.
+    pub(super) is_overwritten: bool,
+}
+
 /// How often in a row a write that was missed must be found, if Tally cannot choose the node: behind a load balancer, one hit may
 /// come from another node than the miss.
 const HITS_AFTER_MISS: u8 = 4;
 
 impl Reader<'_> {
-    /// Returns what the response shows of the write, and why. Notes in `pending` whether and where to read again.
+    /// Returns what the response shows of the write. Notes in `pending` whether and where to read again.
     pub(super) fn judge(
         &self,
         pass: &Pass<'_>,
         subject: &Subject<'_>,
         pending: &mut Pending,
         exchange: &Exchange,
-    ) -> (Found, String) {
+    ) -> Judgement {
         let missing = match pass.empty_reply {
             EmptyReply::Missing(kind) => Some(kind),
             EmptyReply::Undecided | EmptyReply::Kept => None,
         };
         let evidence = Evidence::new(subject, exchange, missing);
         let has_content = Empty::of(&pass.check.request, exchange).is_none();
-        let (mut found, mut why) = evidence.judge();
-
-        // A renamed item that is missing is searched for under its other names.
-        let other_name_count = subject.other_names().len();
-        let is_searching = other_name_count > 0 && usize::from(pending.names_tried) <= other_name_count;
-        if !is_searching {
-            evidence.learn(has_content);
-            if let (Found::Gone | Found::Changed, Some(step)) = (found, evidence.unanswered_step()) {
-                found = Found::Unknown;
-                why = format!("the step `{step}` was not acknowledged, so it is not known what to expect");
-            }
-        }
+        let mut finding = evidence.judge();
+        let judgement = |found, why, proof| Judgement {
+            found,
+            why,
+            proof,
+            is_overwritten: evidence.is_overwritten(),
+        };
 
         pending.needs_follow_up = false;
         // An empty reply that passes the check is set aside until it is known how the service reports a missing item.
-        let passes_empty = !has_content && evidence.first_with(Found::Kept).is_some();
+        let passes_empty = !has_content && evidence.own_row().holds();
         pending.is_undecided = passes_empty && pass.empty_reply == EmptyReply::Undecided;
         if pending.is_undecided {
-            return (Found::Kept, String::new());
+            // The control would only confirm this, and the misses of other writes need not wait for it.
+            if subject.with_values(|values| demands_absence(subject.load, pass.check, values)) {
+                evidence.learn(has_content);
+            }
+            return judgement(Found::Kept, String::new(), Proof::Full);
         }
 
-        if let Some(doubt) = objection(pass, subject, exchange, found, evidence.is_absent()) {
-            (found, why) = (Found::Unknown, doubt.to_owned());
+        let is_absent = finding.found != Found::Unknown && !evidence.holds_for_any();
+        if let Some(doubt) = objection(pass, subject, exchange, finding.found, is_absent) {
+            (finding.found, finding.why) = (Found::Unknown, doubt.to_owned());
         }
-        if !is_searching && found != Found::Kept {
-            // The next read starts again with the latest name.
-            pending.names_tried = 0;
-        } else if found.is_miss() {
+        if finding.found == Found::Kept {
+            evidence.learn(has_content);
+        } else if finding.found.is_miss() && usize::from(pending.names_tried) + 1 < subject.names().len() {
             // The miss does not count until the item has been sought under all its names.
             pending.names_tried += 1;
             pending.needs_follow_up = true;
-            return (Found::Unknown, why);
+            return judgement(Found::Unknown, finding.why, Proof::Full);
+        } else {
+            pending.names_tried = 0;
         }
 
+        let proof =
+            self.set_aside_if_unproven(pass, (subject, pending.write), exchange, (&evidence, &finding));
+        self.track(pass, subject, pending, exchange, finding.found);
+        judgement(finding.found, finding.why, proof)
+    }
+
+    /// Notes a miss, or a hit after one, for the deadline and for the next read.
+    fn track(
+        &self,
+        pass: &Pass<'_>,
+        subject: &Subject<'_>,
+        pending: &mut Pending,
+        exchange: &Exchange,
+        found: Found,
+    ) {
         let can_choose_node = !self.loads.nodes.is_empty();
         if found.is_miss() {
             // The node that lacked the write is asked again, unless the pass reads a fixed node.
@@ -93,7 +118,6 @@ impl Reader<'_> {
         if found == Found::Kept && pending.last_miss.is_some() {
             pass.deadline.note_change(exchange.sent.last_byte_ns, true);
         }
-        (found, why)
     }
 }
 
@@ -109,10 +133,9 @@ fn objection(
     let is_redirected = exchange.response.iter().any(|reply| !reply.trail().is_empty())
         && pass.check.observed().holds_without_redirect;
     if pass.is_early {
-        // A second login could end the session of a user who is still at work, and not all assigned keys are known yet.
+        // A second login could end the session of a user who is still at work.
         let may_be_hidden = (is_redirected || (is_absent && found.is_miss())) && subject.load.has_login();
-        let may_be_reused = subject.item.key.is_some() && subject.has_effect(Effect::Delete);
-        return (may_be_hidden || (found.is_miss() && may_be_reused)).then_some("the load still runs");
+        return may_be_hidden.then_some("the load still runs");
     }
 
     let scenario = subject.scenario.filter(|_| subject.load.has_login())?;

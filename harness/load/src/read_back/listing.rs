@@ -11,7 +11,7 @@ use tally_clients::Exchange;
 
 use super::{Reader, Writes};
 use crate::outcome::decoded;
-use crate::requests::{BoundLoads, ReadBackCheck};
+use crate::requests::{BoundLoads, Identity, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
 /// How many writes are searched for two with the same read.
@@ -22,9 +22,9 @@ const MAX_LISTED_WRITES: usize = 100_000;
 impl Reader<'_> {
     /// Notes whether `check` sends the same request for different items, as a search by category does. Its replies
     /// are then treated as listings.
-    pub(super) fn note_shared_requests(&self, load: u16, check: &ReadBackCheck, writes: &Writes) {
+    pub(super) fn note_shared_requests(&self, check: &ReadBackCheck, writes: &Writes) {
         // A key that the service assigned is no search term: if two items share it, the service has lost the first.
-        if !check.may_be_search || check.is_listing || scenario::reads_assigned_key(self.loads, load, check) {
+        if !check.may_be_search || check.is_listing || matches!(check.identity, Identity::Assigned { .. }) {
             return;
         }
 

@@ -42,9 +42,8 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    /// Calls `use_values` with the template values for the next read. If a renamed item is missing under its latest
-    /// name, its other names are tried, and then the latest again: the service may have kept the write and lost only
-    /// the rename.
+    /// Calls `use_values` with the template values for the next read. If a renamed item is missing under its latest name, its
+    /// earlier names are tried: the service may have kept the write and lost only the rename.
     pub(super) fn with_values<T>(
         self,
         loads: &BoundLoads,
@@ -53,12 +52,15 @@ impl Pending {
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let (write, captured) = recorder.acked(self.write);
-        let other_names = || Subject::new(loads, recorder, check, self.write).other_names();
-        // After the first miss, other name 0 is read, and so on. Past the end of the list, it is the latest name again.
-        if let Some(index) = self.names_tried.checked_sub(1)
-            && let Some(session) = other_names().get(usize::from(index))
-        {
-            return use_values(&session.values(&loads.load(write.position.load).rows));
+        let load = loads.load(write.position.load);
+        if let Some(scenario) = &load.scenario {
+            let subject = Subject::new(loads, recorder, check, self.write);
+            let version = &subject.item.versions[subject.names()[usize::from(self.names_tried)]];
+            return use_values(
+                &scenario
+                    .read_back_session_at(&subject.item, version)
+                    .values(&load.rows),
+            );
         }
         loads.values_with_capture(write.position, &captured, use_values)
     }

@@ -7,6 +7,8 @@
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
 
+use super::confirm::Proof;
+use super::judge::Judgement;
 use super::pending::Pending;
 use super::{Pass, Reader, Subject, blame};
 use crate::outcome::{describe, outage};
@@ -28,8 +30,12 @@ impl Reader<'_> {
 
         // `judge` may move on to another name of the item, but the evidence has to show the request that was sent.
         let as_requested = *pending;
-        let (found, why) = self.judge(pass, subject, pending, exchange);
-        let is_unproven = self.set_aside_if_unproven(pass, subject, pending.write, exchange, found);
+        let Judgement {
+            found,
+            why,
+            proof,
+            is_overwritten,
+        } = self.judge(pass, subject, pending, exchange);
         if pending.is_undecided || pending.needs_follow_up {
             return found;
         }
@@ -39,14 +45,14 @@ impl Reader<'_> {
         let sent = exchange.sent.sent_ns;
         // An experiment whose iterations could share an item is refused.
         let is_shared = check.writes_may_share_item && subject.scenario.is_none();
-        let overwritten = subject.is_overwritten()
+        let overwritten = is_overwritten
             || (is_shared && (pass.overwrites.borrow_mut()).is_overwritten(self, check, pending.write));
 
         // After a fault the service gets `within` again, to catch up.
         let visible_by =
             write.acked_at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
         let may_appear = sent < Some(visible_by) || pass.deadline.may_be_queued(pending.last_miss);
-        let provisional = is_unproven || (found.is_miss() && may_appear);
+        let provisional = proof == Proof::Lacking || (found.is_miss() && may_appear);
         let adds_to_history = match found {
             // A shared item may be overwritten before the final read.
             Found::Kept => !pass.is_early || write.first_missed_at.is_some() || (is_shared && !overwritten),
@@ -109,7 +115,11 @@ impl Reader<'_> {
             }
             line.write = Some(self.loads.as_sent(write.position));
         }
-        self.recorder.writer.write(|writer| writer.read_back(line));
+        if proof == Proof::Deferred && !provisional {
+            pass.unproven.borrow_mut().deferred.push((pending.write, line));
+        } else {
+            self.recorder.writer.write(|writer| writer.read_back(line));
+        }
         found
     }
 

@@ -5,7 +5,7 @@
 //! have numbers, ids and data rows that the load does not use. A check *holds* when the reply passes it.
 
 mod item;
-mod other_items;
+mod planned_keys;
 mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,11 +23,12 @@ use tally_trial::TrialError;
 use self::item::Item;
 use self::witness::Witness;
 use super::control::UNWRITTEN_NUMBER;
-use super::table::is_unseen;
+use super::doubts::unmarked_load_doubt;
 use super::{Pace, Reader};
 use crate::empty_reply::Empty;
 use crate::outcome;
-use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session};
+use crate::requests::table::{Entry, Fact, is_unseen};
+use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session, Version};
 use crate::scenario::Steps;
 use crate::scenario::walk::{Place, Walk};
 
@@ -47,6 +48,15 @@ enum Ending {
     Refused,
     /// No further iteration can be sent.
     Aborted,
+}
+
+/// What a second rehearsal, after the load, has shown of one check.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Encore {
+    /// Whether a new item behaves as in the first; none if no write was acknowledged.
+    pub(super) works: Option<bool>,
+    /// The listing that the check reads got longer than it has ever been.
+    pub(super) has_grown: bool,
 }
 
 /// The rehearsal of one load.
@@ -72,7 +82,7 @@ struct Rehearsal<'a> {
 
 impl Reader<'_> {
     /// Rehearses every load that has a read-back, and stores what the checks saw. Returns why the trial should not begin, if a
-    /// check never held. A read is repeated for `timeout` while no reply says anything about the item.
+    /// check never held or knows its items by no mark. A read is repeated for `timeout` while no reply says anything about the item.
     ///
     /// # Errors
     /// If requests cannot be sent at all.
@@ -86,6 +96,8 @@ impl Reader<'_> {
             let mut rehearsal = Rehearsal::new(self, index, None, timeout);
             // If the load changes items that exist already, an unused number may name none.
             let has_old_items = rehearsal.read_old_item()?;
+            // The rehearsal may write one of the load's rows, but none of its numbers.
+            rehearsal.read_planned_keys(false)?;
             let has_tried_all_writes = if load.is_rehearsed {
                 rehearsal.run()?
             } else {
@@ -98,7 +110,12 @@ impl Reader<'_> {
             if has_tried_all_writes && !has_old_items && !self.cx.is_cancelled() {
                 doubt = rehearsal.witnesses.iter().find_map(Witness::never_held);
             }
+            if doubt.is_none() {
+                rehearsal.read_planned_keys(true)?;
+            }
+            let has_held = rehearsal.witnesses.iter().all(|witness| witness.has_held);
             rehearsal.publish();
+            doubt = doubt.or_else(|| unmarked_load_doubt(load).filter(|_| has_held));
         }
 
         self.note_doubt(doubt.clone());
@@ -106,19 +123,37 @@ impl Reader<'_> {
         Ok(doubt)
     }
 
-    /// Whether further items of `user` make the listing that `check` reads longer than it has ever been.
-    pub(super) fn listing_grows(
+    /// Rehearses `load` once more, as `user`, to see whether the check with this index still works.
+    pub(super) fn rehearse_again(
         &self,
         load: u16,
         check: u16,
         user: Option<u32>,
         timeout: Duration,
-    ) -> Result<bool, TrialError> {
+    ) -> Result<Encore, TrialError> {
         // This rehearsal is not published: after the faults, the service may no longer work correctly.
         let mut rehearsal = Rehearsal::new(self, load, user, timeout);
-        rehearsal.run()?;
+        let has_tried_all_writes = rehearsal.run()?;
         let witness = &rehearsal.witnesses[usize::from(check)];
-        Ok(witness.observed.longest_listing > witness.check.observed().longest_listing)
+        let (first, second) = (witness.check.observed(), &witness.table);
+        let hides = |entry: &Entry| {
+            entry
+                .flips
+                .values()
+                .any(|flips| flips.get(&Fact::Shown) == Some(&false))
+        };
+        let is_same_delete = |(step, entry): (&usize, &Entry)| {
+            let again = second
+                .steps
+                .get(step)
+                .filter(|again| again.change == Some(Change::Delete));
+            again.is_none_or(|again| hides(again) == hides(entry))
+        };
+        let works = witness.has_held && first.steps.iter().all(is_same_delete);
+        Ok(Encore {
+            works: (witness.has_held || has_tried_all_writes).then_some(works),
+            has_grown: second.longest_listing > first.longest_listing,
+        })
     }
 
     /// Sends one request; none if the trial was cancelled first.
@@ -145,16 +180,20 @@ impl Reader<'_> {
         check.request.write(values, &mut request);
         let exchange = self.send_one(&request)?;
         if let Some(exchange) = &exchange {
-            let status = (exchange.response.as_ref()).map(|response| check.request.status(response));
-            let outcome = match status {
-                Some(status) if !status.leaves_existence_unknown() => Outcome::Ok,
-                _ => Outcome::Unknown,
-            };
-            let op = Op::new(position.n.into(), position.load, &check.line, 0);
-            let done = Completion::new(outcome, status, Timing::default());
-            self.record_extra(position, RequestRecord { op, done });
+            self.record_read(check, position, exchange);
         }
         Ok(exchange)
+    }
+
+    fn record_read(&self, check: &ReadBackCheck, position: RequestPosition, exchange: &Exchange) {
+        let status = (exchange.response.as_ref()).map(|response| check.request.status(response));
+        let outcome = match status {
+            Some(status) if !status.leaves_existence_unknown() => Outcome::Ok,
+            _ => Outcome::Unknown,
+        };
+        let op = Op::new(position.n.into(), position.load, &check.line, 0);
+        let done = Completion::new(outcome, status, Timing::default());
+        self.record_extra(position, RequestRecord { op, done });
     }
 
     /// Records a request of the rehearsal in the history, apart from the measured requests.
@@ -208,7 +247,7 @@ impl<'a> Rehearsal<'a> {
                 let reply = reply.filter(|reply| Empty::of(&check.request, reply).is_none());
                 Ok::<_, TrialError>(reply.map(|reply| outcome::found(loads, check, &reply, values, None).0))
             })?;
-            witness.observed.fails_for_old_item = found == Some(Found::Changed);
+            witness.table.fails_for_old_item = found == Some(Found::Changed);
             item_exists |= matches!(found, Some(Found::Kept | Found::Changed));
         }
         Ok(item_exists)
@@ -272,15 +311,16 @@ impl<'a> Rehearsal<'a> {
         declared.chain(0..self.load.request_count())
     }
 
-    /// Whether every check is satisfied, and no writing step has gone unseen by the checks.
+    /// Whether every check is satisfied, and has seen every step that writes or sets a value which it compares.
     fn has_seen_all(&self) -> bool {
-        let sightings = |step| {
-            self.witnesses
-                .iter()
-                .map(move |witness| witness.observed.sees_effect_of(step))
-        };
+        let sightings = |step| self.witnesses.iter().map(move |witness| witness.table.sees(step));
+        let updates =
+            (self.succeeded_steps.iter().copied()).filter(|step| self.load.sets_compared_variable(*step));
         self.witnesses.iter().all(Witness::is_satisfied)
-            && !self.writing_steps().any(|step| is_unseen(sightings(step)))
+            && !self
+                .writing_steps()
+                .chain(updates)
+                .any(|step| is_unseen(sightings(step)))
     }
 
     /// The position of the next iteration; none if the load needs all its rows, or if its writes must all be in its history.
@@ -314,7 +354,7 @@ impl<'a> Rehearsal<'a> {
         let mut values = loads.values(position, Session::of_request);
         for witness in &mut self.witnesses {
             witness.begin_item();
-            witness.read_before(&item, &values)?;
+            witness.read_before(&item, step, &values)?;
         }
 
         let mut request = Vec::new();
@@ -330,7 +370,11 @@ impl<'a> Rehearsal<'a> {
         }
 
         values.captured = captured;
-        item.add_action(step, Some(Effect::Write), values, &done, loads.as_sent(position));
+        item.add(
+            Version::acknowledged(position.n, step, Some(Effect::Write), values),
+            &done,
+            loads.as_sent(position),
+        );
         self.succeeded_steps.insert(step);
         for witness in &mut self.witnesses {
             witness.read_after(&mut item)?;
@@ -361,9 +405,9 @@ impl<'a> Rehearsal<'a> {
                 Place::Stuck => break Ending::Refused,
             };
             let effect = walk.declared_effect(step);
-            if effect.is_some() && item.has_no_actions() {
+            if effect.is_some() || !item.versions.is_empty() {
                 for witness in &mut self.witnesses {
-                    witness.read_before(&item, &walk.session)?;
+                    witness.read_before(&item, step, &walk.session)?;
                 }
             }
 
@@ -379,10 +423,14 @@ impl<'a> Rehearsal<'a> {
 
             self.succeeded_steps.insert(step);
             // This step cannot have changed the item: there is none yet, or the request was refused.
-            if effect.is_none() && (item.has_no_actions() || done.is_refused()) {
+            if effect.is_none() && (item.versions.is_empty() || done.is_refused()) {
                 continue;
             }
-            item.add_action(step, effect, walk.session.clone(), &done, walk.as_sent(step));
+            item.add(
+                Version::acknowledged(position.n, step, effect, walk.session.clone()),
+                &done,
+                walk.as_sent(step),
+            );
             for witness in &mut self.witnesses {
                 witness.read_after(&mut item)?;
             }
@@ -430,20 +478,20 @@ impl<'a> Rehearsal<'a> {
         Ok(None)
     }
 
-    /// Stores the observations in the checks, where the later read-backs use them.
-    fn publish(mut self) {
-        self.witnesses.iter_mut().for_each(Witness::finish);
+    /// Stores the tables in the checks, where the later read-backs use them.
+    fn publish(self) {
+        for witness in self.witnesses {
+            let check = witness.check;
+            *check.observed() = witness.into_table();
+        }
         if let Some(scenario) = &self.load.scenario {
             let changes_nothing = |step: &usize| {
-                let mut witnesses = self.witnesses.iter();
-                !scenario.steps[*step].sets_compared_variable
-                    && witnesses.all(|witness| witness.observed.changes.get(step) == Some(&Change::Unchanged))
+                let is_harmless =
+                    |check: &ReadBackCheck| check.observed().steps.get(step).is_some_and(Entry::is_harmless);
+                !scenario.steps[*step].sets_compared_variable && self.load.read_backs.iter().all(is_harmless)
             };
             let steps = self.succeeded_steps.iter().copied().filter(changes_nothing);
             scenario.harmless_steps.get_or_init(|| steps.collect());
-        }
-        for witness in self.witnesses {
-            *witness.check.observed() = witness.observed;
         }
     }
 }

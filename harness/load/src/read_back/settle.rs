@@ -181,7 +181,7 @@ impl Reader<'_> {
             // An error counts against the service only if the check is known to work after this request.
             let is_server_error = (exchange.response.as_ref())
                 .is_some_and(|response| request.status(response).is_malfunction())
-                && subject.unseen_request().is_none();
+                && subject.is_check_known();
             let excess_server_errors =
                 progress.excess_server_errors.get() + if is_server_error { 1 } else { -1 };
             progress.excess_server_errors.set(excess_server_errors);

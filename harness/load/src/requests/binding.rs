@@ -12,6 +12,7 @@ use tally_request::{BoundCheck, Draws, Name, Request, Scope, Template};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
+use super::marks::Sources;
 use super::{BoundLoad, BoundLoads, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions, steps};
 use crate::body_files::searchable;
 use crate::inputs::{self, Input};
@@ -55,6 +56,14 @@ impl BoundLoads {
         let loads = experiment.loads.iter().zip(inputs).enumerate();
         let loads = loads.map(|(index, (load, input))| {
             let spec = &service.loads[index];
+            // What a read-back finds must not be the data of an earlier trial with the same seed.
+            let has_read_back = service.checks_of(&load.name, true).next().is_some();
+            let salt = has_read_back.then(|| Stream::new(0, tag, "marks").word());
+            let draws = Draws::new(Stream::new(plan.seed, &load.name, "values").word());
+            let scope = &Scope {
+                draws: draws.with_salt(salt.unwrap_or(0)),
+                ..scope.clone()
+            };
             let mut bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
             if let Some(scenario) = &mut bound.scenario {
                 scenario.timed_groups = experiment.timed_groups(&load.name);
@@ -87,6 +96,8 @@ impl BoundLoads {
                 allows_extra_writes: spec.model.is_none(),
                 is_rehearsed: !spec.is_unrehearsed && !awaits_first_write(plan),
                 sends_numbers: sends_numbers(spec),
+                planned_iterations: (spec.iterations.count(&load.pattern))
+                    .unwrap_or(plan.loads[index].requests),
                 has_users: bound.has_users || records_iterations || needs_users,
                 ..bound
             })
@@ -131,7 +142,6 @@ impl BoundLoad {
         let (spec, planned) = (&service.loads[index], &plan.loads[index]);
         let scope = Scope {
             columns: input.rows.columns.as_slice().into(),
-            draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
             ..model_scope(spec, scope)
         };
         if let Some(scenario) = &spec.scenario {
@@ -230,7 +240,8 @@ fn bind_read_backs(
     };
     let mut read_backs = Vec::new();
     for check in service.checks_of(load, true) {
-        let bound = ReadBackCheck::bind(check, service, plan, scope, authority, &is_per_iteration);
+        let variables = (&Sources::default(), &is_per_iteration as _);
+        let bound = ReadBackCheck::bind(check, service, plan, scope, authority, variables);
         let place = format!("the check `{}` of the load `{load}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }

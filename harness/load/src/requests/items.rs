@@ -3,10 +3,7 @@
 //! An *item* is what one iteration creates in the service, such as an order. Each request that may change it adds a
 //! *version*.
 
-mod unanswered;
-
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,15 +13,11 @@ use tally_config::Effect;
 use tally_history::Spill;
 use tally_request::{Cell, Values};
 
-use self::unanswered::Unanswered;
 use crate::jars::Jars;
 use crate::rows::Rows;
 
 /// How many items stay in memory once there is an [`Archive`].
 const MAX_ITEMS_IN_MEMORY: usize = 4_096;
-
-/// The creation time of an item whose first version is not a write.
-const NOT_CREATED: u64 = 0;
 
 /// The state of a virtual user, from which its requests are rendered. A clone is a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -73,7 +66,7 @@ impl Session {
 
 /// A request that may have changed an item: it was acknowledged, or its outcome is unknown. Versions start at the first
 /// step that declares an `effect`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Version {
     /// The number of the request.
     pub(crate) n: u32,
@@ -84,15 +77,25 @@ pub(crate) struct Version {
     pub(crate) is_acknowledged: bool,
     /// An attempt got no response, so it may take effect after later changes.
     pub(crate) may_be_late: bool,
-    /// How often the request was sent.
-    pub(crate) attempts: u32,
-    /// When the request was sent and when it ended, in nanoseconds.
-    pub(crate) span: (u64, u64),
     /// The user's session after the step.
     pub(crate) session: Session,
 }
 
-/// The item of one iteration.
+impl Version {
+    /// A request that was acknowledged at its first attempt.
+    pub(crate) const fn acknowledged(n: u32, step: usize, effect: Option<Effect>, session: Session) -> Self {
+        Self {
+            n,
+            step,
+            effect,
+            is_acknowledged: true,
+            may_be_late: false,
+            session,
+        }
+    }
+}
+
+/// What one iteration wrote.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Item {
     pub(crate) user: u32,
@@ -100,8 +103,6 @@ pub(crate) struct Item {
     pub(crate) versions: Box<[Version]>,
     /// The index of the last acknowledged version that declares an effect.
     pub(crate) latest: usize,
-    /// The values by which it is read back, if a later item may get them too.
-    pub(crate) key: Option<String>,
 }
 
 /// The items of the iterations that have ended.
@@ -113,17 +114,6 @@ pub(crate) struct Items(Mutex<Table>);
 pub(crate) struct Table {
     by_iteration: BTreeMap<u32, Arc<Item>>,
     archive: Option<Archive>,
-    /// One row of two numbers for each item with a key: `[hash of the key, creation time]`. The time is 0 if the item's
-    /// first version is not a write. A `Spill<N>` is a table with `N` numbers per row that can overflow to disk.
-    keys: Spill<2>,
-    /// For each key that several items share, by its hash: `[latest, second latest]` creation time.
-    latest_creations: BTreeMap<u64, [u64; 2]>,
-    /// The requests that may have got a key which is not among `keys`.
-    pub(crate) unanswered: Unanswered,
-    /// By how many nanoseconds the clocks of two agents may differ.
-    pub(crate) clock_skew_ns: u64,
-    /// Whether an agent may have created items that it did not report.
-    pub(crate) is_incomplete: bool,
     /// The login state of each user, by the user's number.
     pub(crate) readers: BTreeMap<u32, Reader>,
 }
@@ -165,10 +155,6 @@ impl Archive {
     }
 }
 
-fn hash(key: &str) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
-}
-
 /// The login state of one user during the read-back. An expired session can make an item look absent, so the user
 /// may have to log in again before such a read counts.
 #[derive(Debug, Default)]
@@ -196,43 +182,18 @@ impl Items {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Stores an item, if a version of it was acknowledged. It is read back by the values of `key_variables`.
-    pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key_variables: &[usize]) {
+    /// Stores an item, if a write or delete of it was acknowledged.
+    pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>) {
         let is_acknowledged_effect = |version: &Version| version.is_acknowledged && version.effect.is_some();
-        let latest = versions.iter().rposition(is_acknowledged_effect);
-        if latest.is_none() && (versions.is_empty() || key_variables.is_empty()) {
+        let Some(latest) = versions.iter().rposition(is_acknowledged_effect) else {
             return;
-        }
-        let key = latest.filter(|_| !key_variables.is_empty()).map(|latest| {
-            let variables = &versions[latest].session.variables;
-            key_variables
-                .iter()
-                .flat_map(|index| [variables[*index].text(), "\n"])
-                .collect::<String>()
-        });
-
-        let table = &mut *self.lock();
-        if let Some(key) = &key {
-            let (_, first_ended_at) = versions[0].span;
-            let created_at = if versions[0].effect == Some(Effect::Write) {
-                first_ended_at
-            } else {
-                NOT_CREATED
-            };
-            table.keys.push([hash(key), created_at]);
-        }
+        };
         let item = Arc::new(Item {
             user,
             versions: versions.into(),
-            latest: latest.unwrap_or_default(),
-            key,
+            latest,
         });
-        if !key_variables.is_empty() {
-            table.unanswered.note(iteration, &item, key_variables);
-        }
-        if latest.is_none() {
-            return;
-        }
+        let table = &mut *self.lock();
         table.by_iteration.insert(iteration, item);
 
         if table.by_iteration.len() > MAX_ITEMS_IN_MEMORY
@@ -245,36 +206,12 @@ impl Items {
 
     /// Keeps all but the latest items in `directory`. Call it before the first is stored.
     pub(crate) fn archive_in(&self, directory: &Path, key: SealingKey) {
-        let mut table = self.lock();
-        table.keys = Spill::new(directory);
-        table.archive = Some(Archive {
+        self.lock().archive = Some(Archive {
             key,
             handles: Spill::new(directory),
             encrypted_json: Spill::new(directory),
             cached: None,
         });
-    }
-
-    /// Prepares [`Items::is_reused`], once all items are stored.
-    pub(crate) fn find_reused_keys(&self) {
-        let table = &mut *self.lock();
-        table.latest_creations = table
-            .keys
-            .repeated()
-            .into_iter()
-            .map(|key| (key, [NOT_CREATED; 2]))
-            .collect();
-        for index in 0..table.keys.end() {
-            let [key, created_at] = table.keys.get(index);
-            if let Some([latest, second_latest]) = table.latest_creations.get_mut(&key) {
-                if created_at > *latest {
-                    *second_latest = *latest;
-                    *latest = created_at;
-                } else if created_at > *second_latest {
-                    *second_latest = created_at;
-                }
-            }
-        }
     }
 
     /// Fails if a temporary file could not be read.
@@ -284,14 +221,12 @@ impl Items {
             archive.handles.verify()?;
             archive.encrypted_json.verify()?;
         }
-        table.keys.verify()
+        Ok(())
     }
 
     /// Removes all items, for an agent to hand them over.
     pub(crate) fn take(&self) -> BTreeMap<u32, Arc<Item>> {
-        let mut table = std::mem::take(&mut *self.lock());
-        table.by_iteration.extend(table.unanswered.into_items());
-        table.by_iteration
+        std::mem::take(&mut self.lock().by_iteration)
     }
 
     /// The item of an iteration; `None` while that is running, or if it had no acknowledged effect.
@@ -299,23 +234,5 @@ impl Items {
         let mut table = self.lock();
         let recent = table.by_iteration.get(&iteration).cloned();
         recent.or_else(|| table.archive.as_mut()?.get(iteration))
-    }
-
-    /// Whether the service may have given the item's key to another one after `since`, as SQLite does with the id of a deleted row.
-    pub(crate) fn is_reused(&self, item: &Item, since: u64) -> bool {
-        let Some(key) = &item.key else { return false };
-        let table = self.lock();
-        if table.is_incomplete {
-            return true;
-        }
-        let Some(creations) = table.latest_creations.get(&hash(key)) else {
-            return false;
-        };
-        let (_, own_creation) = item.versions[0].span;
-        creations.iter().any(|&created_at| {
-            created_at != NOT_CREATED
-                && created_at != own_creation
-                && created_at + table.clock_skew_ns > since
-        })
     }
 }

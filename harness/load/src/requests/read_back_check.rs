@@ -26,7 +26,9 @@ use std::time::Duration;
 use tally_config::{Plan, Service};
 use tally_request::{BoundCheck, Name, ParseError, Scope, Template, Values};
 
-use super::observations::Observations;
+use super::marks::{Identity, Sources};
+use super::table::Table;
+use super::variables::variable_indices;
 use crate::protocol::PreparedRequest;
 
 /// A check that reads back acknowledged requests.
@@ -44,15 +46,16 @@ pub(crate) struct ReadBackCheck {
     pub(crate) within: Duration,
     /// Whether the experiment says so itself.
     pub(crate) states_within: bool,
-    /// Whether its misses count even if it has never held.
-    pub(crate) is_trusted: bool,
     pub(crate) on_all_nodes: bool,
     /// Whether the check has `atomic`, and so also reads back writes that got no response.
     pub(crate) is_atomic: bool,
     /// The placeholders in the request's path and body, which select the item.
     pub(crate) item_placeholders: Vec<Name>,
-    /// Whether its condition or `count` uses `id` or `n`, and so differs for any two writes.
-    pub(crate) compares_id_or_number: bool,
+    /// The variables among them that can change within an iteration.
+    pub(crate) key_variables: Vec<usize>,
+    /// All variables that it uses.
+    pub(crate) variables: Vec<usize>,
+    pub(crate) identity: Identity,
     /// Whether the check uses no unique placeholder. In a load without steps, a later write to the same item can then
     /// hide a lost one.
     pub(crate) writes_may_share_item: bool,
@@ -65,10 +68,10 @@ pub(crate) struct ReadBackCheck {
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
     pub(crate) needs_captured_value: bool,
+    /// Whether its request has `id`.
+    pub(crate) sends_id: bool,
     /// Whether its request or its condition has `n`.
     pub(crate) uses_number: bool,
-    /// Whether it looks at more than the status.
-    pub(crate) reads_beyond_status: bool,
     /// Whether it says anything about what the item contains.
     pub(crate) compares_content: bool,
     /// The headers that it reads, and that no response has had so far.
@@ -78,12 +81,12 @@ pub(crate) struct ReadBackCheck {
     pub(crate) unwritten_item_values: OnceLock<Vec<String>>,
     /// For each column and then each variable: whether the condition uses it.
     is_compared: Vec<bool>,
-    observed: Mutex<Observations>,
+    observed: Mutex<Table>,
 }
 
 impl ReadBackCheck {
     /// Locks the record of what this check has been seen to detect.
-    pub(crate) fn observed(&self) -> MutexGuard<'_, Observations> {
+    pub(crate) fn observed(&self) -> MutexGuard<'_, Table> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -116,7 +119,7 @@ impl ReadBackCheck {
         plan: &Plan,
         scope: &Scope,
         authority: &str,
-        is_per_iteration: &dyn Fn(&Name) -> bool,
+        (sources, is_per_iteration): (&Sources, &dyn Fn(&Name) -> bool),
     ) -> Result<Option<Self>, ParseError> {
         let Some(after) = &check.after else {
             return Ok(None);
@@ -142,7 +145,7 @@ impl ReadBackCheck {
 
         // Three lists, from narrow to wide: the path and body, the whole request, and the whole check.
         let path_and_body = after.request.body.iter().chain([&after.request.path]);
-        let item_placeholders = path_and_body.flat_map(Template::names).map(resolve).collect();
+        let item_placeholders: Vec<Name> = path_and_body.flat_map(Template::names).map(resolve).collect();
         let request_placeholders: Vec<Name> = after
             .request
             .templates()
@@ -171,24 +174,41 @@ impl ReadBackCheck {
         });
         let variables = (scope.variables.iter()).map(|name| compared.contains(&Name::Variable(name.clone())));
 
+        // A header selects the item only if nothing else does.
+        let varying = |names: &[Name]| -> Vec<Name> {
+            names
+                .iter()
+                .filter(|name| is_per_iteration(name))
+                .cloned()
+                .collect()
+        };
+        let mut key = varying(&item_placeholders);
+        if key.is_empty() {
+            key = varying(&request_placeholders);
+        }
+        let counted = after.count.iter().flat_map(|count| count.names());
+        let sought: Vec<Name> = counted
+            .map(|name| resolve(&name))
+            .chain(compared.clone())
+            .collect();
+
         Ok(Some(Self {
+            identity: sources.identity(&key, &varying(&sought)),
+            key_variables: variable_indices(key.iter(), scope).collect(),
+            variables: variable_indices(all_placeholders.iter(), scope).collect(),
             may_be_search: compares_unsent_value && !request_placeholders.iter().any(is_unique),
             unseen_headers: that.headers().into(),
             unwritten_item_values: OnceLock::new(),
             observed: Mutex::default(),
             item_placeholders,
-            compares_id_or_number: (check.that.names().into_iter())
-                .chain(after.count.iter().flat_map(|count| count.names()))
-                .any(|name| matches!(name, Name::Id | Name::Number)),
             is_same_for_all_writes,
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
             needs_captured_value: request_placeholders.contains(&Name::Captured),
+            sends_id: request_placeholders.contains(&Name::Id),
             uses_number: all_placeholders.contains(&Name::Number),
             compares_content: count.is_some() || check.that.compares_content(),
-            reads_beyond_status: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             states_within: after.within.is_some(),
-            is_trusted: after.trusted,
             is_compared: columns.chain(variables).collect(),
             writes_may_share_item: !all_placeholders.iter().any(is_unique),
             name: check.name.clone(),
@@ -225,7 +245,15 @@ mod tests {
             columns: ["body".to_owned()].into(),
             ..Scope::default()
         };
-        ReadBackCheck::bind(&check, service, &plan, &scope, "127.0.0.1:1", &|_| true).map(Option::unwrap)
+        ReadBackCheck::bind(
+            &check,
+            service,
+            &plan,
+            &scope,
+            "127.0.0.1:1",
+            (&Sources::default(), &|_| true),
+        )
+        .map(Option::unwrap)
     }
 
     #[test]

@@ -18,9 +18,10 @@ use tally_trial::TrialError;
 use super::acceptance::Acceptance;
 use super::credentials::{SecretKeys, is_within};
 use super::items::{Item, Items, Session, Version};
+use super::marks::Sources;
 use super::origins;
-use super::program::Program;
-use super::variables::{Assignment, bind_assignments, variable_index, variable_indices, with_sources};
+use super::program::{Instruction, Program};
+use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::body_files::searchable;
 use crate::credential_names::is_credential_name;
@@ -42,8 +43,6 @@ pub(crate) struct BoundStep {
     pub(crate) metrics: Vec<(String, BoundCheck)>,
     /// The index of each captured variable, and the expression that extracts its value.
     pub(crate) captures: Vec<(usize, BoundCheck)>,
-    /// Without its response, a read-back does not know where the item is or what it should contain.
-    pub(crate) needs_response: bool,
     /// It sets a variable that a read-back compares.
     pub(crate) sets_compared_variable: bool,
     /// Its request has a key that the service assigned, so it addresses an item that exists.
@@ -126,7 +125,6 @@ impl BoundStep {
             captures: captures.collect::<Result<_, ParseError>>()?,
             set: bind_assignments(&step.set, scope)?,
             metrics: metrics.collect::<Result<_, ParseError>>()?,
-            needs_response: false,
             sets_compared_variable: false,
             sends_key: false,
             compared_in_request: Vec::new(),
@@ -208,6 +206,8 @@ pub(crate) struct BoundScenario {
     names: Vec<String>,
     /// The variables that the service assigns, and by which read-backs find an item.
     pub(crate) key_variables: Vec<usize>,
+    /// The variables whose values are generated marks.
+    pub(super) mark_variables: Vec<usize>,
     /// The session of a user before any step.
     pub(crate) blank_session: Session,
     /// The session that the setup ended with, and how to send further steps outside the load.
@@ -251,7 +251,8 @@ pub(super) fn bind(
         ..scope
     };
     let mut scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
-    scenario.note_what_steps_send(&input.requests, service, &scope);
+    let sources = scenario.sources();
+    scenario.note_what_steps_send(&input.requests, service, &scope, &sources);
 
     for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
         let request = &bound.request().bound;
@@ -268,7 +269,14 @@ pub(super) fn bind(
         if let Some(after) = &mut check.after {
             after.request = spec.with_read_back_headers(&after.request);
         }
-        let bound = ReadBackCheck::bind(&check, service, plan, &scope, authority, &is_per_iteration);
+        let bound = ReadBackCheck::bind(
+            &check,
+            service,
+            plan,
+            &scope,
+            authority,
+            (&sources, &is_per_iteration),
+        );
         let place = format!("the check `{}` of the load `{name}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }
@@ -307,7 +315,7 @@ fn bind_steps(
     scope: &Scope,
     authority: &str,
 ) -> Result<Vec<BoundStep>, TrialError> {
-    let (key, compared) = read_back_variables(name, service, scope);
+    let (_, compared) = read_back_variables(name, service, scope);
 
     let mut steps = Vec::new();
     let urls = origins::urls(service, scope)?;
@@ -324,14 +332,6 @@ fn bind_steps(
             .find(|(_, known)| Some(*known) == url.as_ref());
         let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
         let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
-        let sets_key = step
-            .variables()
-            .any(|name| key.contains(&variable_index(name, scope)));
-        let captures_compared = bound
-            .captures
-            .iter()
-            .any(|(variable, _)| compared.contains(variable));
-        bound.needs_response = sets_key || captures_compared;
         bound.sets_compared_variable = step
             .variables()
             .any(|name| compared.contains(&variable_index(name, scope)));
@@ -403,18 +403,54 @@ impl BoundScenario {
         }
     }
 
+    /// What the variables of an iteration are made of.
+    fn sources(&self) -> Sources {
+        let name = |variable: usize| Name::Variable(self.names[variable].clone());
+        let iteration = self.spec.login.end..self.spec.teardown;
+        let instructions =
+            &self.program.instructions[self.program.iteration_start..self.program.teardown_start];
+        let of_groups = instructions.iter().flat_map(|instruction| match instruction {
+            Instruction::Set(set) => &set[..],
+            _ => &[],
+        });
+        let of_steps = self.steps[iteration.clone()].iter().flat_map(|step| &step.set);
+        let assignments = self.set.iter().chain(of_steps).chain(of_groups);
+        let captures = iteration.flat_map(|index| {
+            let has_effect = self.spec.steps[index].effect.is_some();
+            (self.steps[index].captures.iter()).map(move |(variable, _)| (name(*variable), has_effect))
+        });
+        Sources {
+            assignments: (assignments.map(|set| (name(set.variable), set.names.clone()))).collect(),
+            captures: captures.collect(),
+        }
+    }
+
     /// Notes for each step which of the values that the read-backs use are in its request.
-    fn note_what_steps_send(&mut self, requests: &[Request], service: &Service, scope: &Scope) {
-        let keys: Vec<Name> = (self.key_variables.iter())
-            .map(|index| Name::Variable(self.names[*index].clone()))
-            .collect();
+    fn note_what_steps_send(
+        &mut self,
+        requests: &[Request],
+        service: &Service,
+        scope: &Scope,
+        sources: &Sources,
+    ) {
+        let name = |variable: usize| Name::Variable(self.names[variable].clone());
+        let resolve = |name: &Name| name.shadowed_by(&scope.variables);
+        let keys: Vec<Name> = self.key_variables.iter().copied().map(name).collect();
+        let marks = (0..self.names.len()).filter(|variable| sources.is_generated_mark(&name(*variable)));
+        self.mark_variables = marks.collect();
         let checks = service.checks_of(&self.name, true);
         let compared: Vec<Name> = checks.flat_map(|check| check.that.names()).collect();
-        let mut compared = with_sources(compared.iter(), &self.spec, scope);
+        let mut compared = sources.with_sources(compared.iter().map(resolve).collect());
         compared.retain(|name| self.is_per_iteration(name) && !keys.contains(name));
 
         for (step, request) in self.steps.iter_mut().zip(requests) {
-            let sent = with_sources(request.templates().flat_map(Template::names), &self.spec, scope);
+            let sent = sources.with_sources(
+                request
+                    .templates()
+                    .flat_map(Template::names)
+                    .map(resolve)
+                    .collect(),
+            );
             step.sends_key = sent.iter().any(|name| keys.contains(name));
             step.compared_in_request = sent.into_iter().filter(|name| compared.contains(name)).collect();
         }
@@ -474,6 +510,7 @@ impl BoundScenario {
             secret_variables: secrets,
             secret_columns: secret_columns(&scope.columns, &definition),
             key_variables: key,
+            mark_variables: Vec::new(),
             blank_session: Session {
                 variables: vec![Cell::empty(CellType::Unset); scope.variables.len()],
                 draw,
@@ -485,15 +522,17 @@ impl BoundScenario {
         })
     }
 
-    /// The session to read an iteration's item back with: that of its last write, with the credentials of a later login.
-    pub(super) fn read_back_session(&self, iteration: u32) -> Option<Session> {
-        let item = self.items.get(iteration)?;
-        Some(self.read_back_session_at(&item, &item.versions[item.latest]))
+    /// The session to read back the write at `position` with; none while its iteration runs.
+    pub(super) fn read_back_session(&self, position: RequestPosition) -> Option<Session> {
+        let item = self.items.get(position.ordinal)?;
+        let version = item.versions.iter().find(|version| version.n == position.n);
+        Some(self.read_back_session_at(&item, version.unwrap_or(&item.versions[item.latest])))
     }
 
-    /// The session of one `version` of an item, with the credentials of a later login if there was one.
+    /// The session of one `version` of an item, with the newest credentials of its user.
     pub(crate) fn read_back_session_at(&self, item: &Item, version: &Version) -> Session {
         let mut session = version.session.clone();
+        self.adopt_login(&mut session, &item.versions[item.latest].session);
         if let Some(reader) = self.items.lock().readers.get(&item.user)
             && let Some(login) = &reader.session
         {

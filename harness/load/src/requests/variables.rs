@@ -1,6 +1,5 @@
 //! The variables of a scenario, by their indices.
 
-use tally_config::Scenario;
 use tally_request::{BoundTemplate, Cell, CellType, Name, ParseError, Scope, Template, Values, Within};
 
 /// A variable, and how its value is made.
@@ -8,6 +7,8 @@ use tally_request::{BoundTemplate, Cell, CellType, Name, ParseError, Scope, Temp
 pub(crate) struct Assignment {
     pub(crate) variable: usize,
     template: BoundTemplate,
+    /// The names in the template.
+    pub(super) names: Vec<Name>,
     /// Whether the template is a JSON list or object. Values that go into its strings are then escaped.
     is_json: bool,
 }
@@ -33,36 +34,11 @@ pub(super) fn bind_assignments(
         Ok(Assignment {
             variable: variable_index(name, scope),
             template,
+            names: (value.names().map(|name| name.shadowed_by(&scope.variables))).collect(),
             is_json,
         })
     };
     set.iter().map(bind).collect()
-}
-
-/// `names`, and all that the scenario sets their values from: `id` for a `title` that is set to `note {{ id }}`.
-pub(super) fn with_sources<'a>(
-    names: impl Iterator<Item = &'a Name>,
-    spec: &Scenario,
-    scope: &Scope,
-) -> Vec<Name> {
-    let resolve = |name: &Name| name.shadowed_by(&scope.variables);
-    let mut pending: Vec<Name> = names.map(resolve).collect();
-    let mut found = Vec::new();
-    while let Some(name) = pending.pop() {
-        if found.contains(&name) {
-            continue;
-        }
-        if let Name::Variable(variable) = &name {
-            let assignments = spec
-                .set
-                .iter()
-                .chain(spec.steps.iter().flat_map(|step| &step.set));
-            let own = assignments.filter(|(assigned, _)| assigned == variable);
-            pending.extend(own.flat_map(|(_, value)| value.names()).map(resolve));
-        }
-        found.push(name);
-    }
-    found
 }
 
 /// The index of the variable `name` in the sorted list of `scope`.

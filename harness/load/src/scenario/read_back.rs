@@ -1,13 +1,12 @@
-//! What the read-back needs of a scenario's users: the variables that name their items, and a valid session.
+//! What the read-back needs of a scenario's users: a valid session, and masked credentials.
 
 use tally_core::Context;
 use tally_history::Found;
-use tally_request::Name;
 use tally_trial::TrialError;
 
 use super::step::Steps;
 use super::untimed;
-use crate::requests::{BoundLoads, BoundScenario, ReadBackCheck, RequestPosition};
+use crate::requests::{BoundLoads, BoundScenario, RequestPosition};
 use crate::transport::Transport;
 
 /// How many users log in at once.
@@ -16,36 +15,6 @@ const CONCURRENT_LOGINS: usize = 8;
 /// Whether a write's iteration is still running, so that its item may yet change.
 pub(crate) fn is_changing(loads: &BoundLoads, position: RequestPosition) -> bool {
     Steps::of(loads, position.load).is_some_and(|steps| steps.scenario.items.get(position.ordinal).is_none())
-}
-
-/// The indices of the variables by which `check` selects an item: those that an iteration sets, or captures from a write.
-pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackCheck) -> Vec<usize> {
-    let Some(Steps { scenario, .. }) = Steps::of(loads, load) else {
-        return Vec::new();
-    };
-    let iteration_steps = &scenario.steps[scenario.spec.login.end..scenario.spec.teardown];
-    let set = scenario
-        .set
-        .iter()
-        .chain(iteration_steps.iter().flat_map(|step| &step.set));
-    let names = scenario.spec.variables();
-    let candidates = set
-        .map(|set| set.variable)
-        .chain(scenario.key_variables.iter().copied());
-    candidates
-        .filter(|index| {
-            check
-                .item_placeholders
-                .contains(&Name::Variable(names[*index].clone()))
-        })
-        .collect()
-}
-
-/// Whether `check` selects an item by a key that the service gave to it.
-pub(crate) fn reads_assigned_key(loads: &BoundLoads, load: u16, check: &ReadBackCheck) -> bool {
-    let used = item_variables(loads, load, check);
-    Steps::of(loads, load)
-        .is_some_and(|steps| steps.scenario.key_variables.iter().any(|key| used.contains(key)))
 }
 
 /// Runs `describe` with the credentials of a write's reader masked.

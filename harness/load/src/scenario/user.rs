@@ -384,6 +384,10 @@ impl User {
         let versions = &mut self.iteration.versions;
         if effect.is_some() {
             done.needs_read_back = is_acknowledged;
+            if is_acknowledged {
+                let request = scenario.steps[step].request();
+                (steps.load.reply_forms).note((step, turn.position.n), request, exchange);
+            }
         } else {
             let is_harmless = scenario
                 .harmless_steps
@@ -402,11 +406,6 @@ impl User {
             effect,
             is_acknowledged,
             may_be_late: !is_acknowledged || (done.may_repeat && was_retried),
-            attempts: done.attempts,
-            span: (
-                exchange.sent.sent_ns.unwrap_or_default(),
-                exchange.sent.last_byte_ns,
-            ),
             session: self.session.clone(),
         });
     }

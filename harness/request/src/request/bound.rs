@@ -144,6 +144,17 @@ impl BoundRequest {
         text
     }
 
+    /// The [marks](crate::Generator::is_mark) that it sends: those that it generates, and the values of the variables with these
+    /// indices.
+    pub fn marks(&self, values: &Values<'_>, variables: &[usize]) -> Vec<String> {
+        let parts = self.multipart.iter().flat_map(|multipart| multipart.templates());
+        let headers = self.headers.iter().map(|(_, value)| value);
+        let templates = self.body.iter().chain([&self.path]).chain(parts).chain(headers);
+        templates
+            .flat_map(|template| template.marks(values, variables))
+            .collect()
+    }
+
     /// Whether the message is encoded per request, so that encoding may fail for some values.
     pub const fn is_encoded_per_request(&self) -> bool {
         matches!(self.message, Some(Message::PerRequest))

@@ -46,6 +46,11 @@ struct BoundPart {
 }
 
 impl Multipart {
+    /// The values and file names of its parts.
+    pub(super) fn templates(&self) -> impl Iterator<Item = &BoundTemplate> {
+        (self.parts.iter()).flat_map(|part| part.value.iter().chain(&part.filename))
+    }
+
     /// None if there are no parts.
     pub(super) fn bind(parts: &[Part], scope: &Scope) -> Result<Option<Self>, ParseError> {
         let bind = |template: Option<&Template>| {

@@ -10,6 +10,7 @@ use super::slot::Slot;
 use super::{Part, Template, Within, has_default};
 use crate::cell::{Cell, CellType};
 use crate::error::ParseError;
+use crate::generated::MIN_MARK_LENGTH;
 use crate::location::encode_illegal;
 use crate::scope::{Bound, Name, Scope, Values};
 
@@ -176,6 +177,34 @@ impl BoundTemplate {
         let mut text = String::new();
         self.write(values, &mut text);
         Cell::new(text, self.fixed_type)
+    }
+
+    /// The [marks](crate::Generator::is_mark) that it sends: those that it generates, and the values of the variables with these
+    /// indices.
+    pub(crate) fn marks<'a>(
+        &'a self,
+        values: &'a Values<'a>,
+        variables: &'a [usize],
+    ) -> impl Iterator<Item = String> {
+        self.pieces.iter().filter_map(move |piece| {
+            let Piece::Slot(Slot { value, .. }) = piece else {
+                return None;
+            };
+            let is_mark = match value {
+                Bound::Generated(generator, _) => generator.is_mark(),
+                Bound::Variable(index) => variables.contains(index),
+                _ => false,
+            };
+            is_mark.then(|| {
+                let mut mark = String::new();
+                value.write(values, &mut mark);
+                // A service may show only the beginning of a long text.
+                if mark.bytes().all(|byte| byte.is_ascii_lowercase()) {
+                    mark.truncate(MIN_MARK_LENGTH);
+                }
+                mark
+            })
+        })
     }
 
     /// Splits a URL template that begins with a whole path or URL, such as `{{ captured }}?full=1`, into that value and the

@@ -153,7 +153,7 @@ impl tally_core::Context for StatusWithGrace<'_> {
 }
 
 impl Load for HttpLoad<'_> {
-    fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
+    fn prepare(&self) -> Result<(), TrialError> {
         // Set-up steps and the rehearsal of read-backs already need workers.
         let sends_before_load = self.trial.experiment.plugin_requests().is_some_and(|requests| {
             requests.checks.iter().any(|check| check.after.is_some())
@@ -165,7 +165,7 @@ impl Load for HttpLoad<'_> {
                 self.world.activate(&layers).map_err(TrialError::Setup)?;
             }
         }
-        self.requests.prepare(clock_uncertainty)
+        self.requests.prepare()
     }
 
     fn connect(&mut self) -> Result<TrialStart, TrialError> {

@@ -142,6 +142,7 @@ struct Inherited {
     is_optional: bool,
     /// Whether the step is in a loop, or is sent in parallel with others.
     is_looped_or_parallel: bool,
+    is_parallel: bool,
 }
 
 /// Collects the steps and requests of a scenario in the order of the file, and tracks which variables are set.
@@ -377,14 +378,9 @@ impl Builder<'_> {
         };
         self.possibly_set
             .extend(keys.capture.iter().map(|capture| capture.name.clone()));
-        if self.inherited.is_looped_or_parallel {
-            let help = "an iteration has one item, which its steps change one after another";
-            table.no_effect(
-                &["effect"],
-                "in a loop or with `parallel`",
-                help,
-                self.diagnostics,
-            );
+        if self.inherited.is_parallel {
+            let help = "a read-back needs the order of the writes: send them one after another";
+            table.no_effect(&["effect"], "with `parallel`", help, self.diagnostics);
         }
         self.push_step(step, keys.request.as_ref(), &keys.content.0, table);
         // Checked last, because a metric may use what its own step captures.

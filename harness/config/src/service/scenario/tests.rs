@@ -24,7 +24,7 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("users = 1\nsteps = [{ request = '/', repeat = '0..2', set.a = 1 }, { request = '/{{ vu | plus(a) }}' }]", "F0461", "a"),
     ("users = 1\nsteps = [{ request = '/', chance = 0.5, set.a = 1 }, { if = '!a', request = '/{{ a.b }}' }]", "F0461", "a"),
     ("users = 1\nsteps = [{ parallel = true, steps = [{ request = '/', capture.a = 'body' }, { request = '/{{ a }}' }] }]", "F0461", "a"),
-    ("users = 1\nsteps = [{ request = '/', repeat = 2, effect = 'write' }]", "F0210", "effect"),
+    ("users = 1\nsteps = [{ parallel = true, steps = [{ request = '/a', effect = 'write' }, { request = '/b' }] }]", "F0210", "effect"),
     ("users = 1\nsteps = [{ request = 'http://127.0.0.1:2/', effect = 'write' }]", "F0210", "effect"),
     ("users = 1\nsteps = [{ request = 'GET http://{{ a }}/', set.a = 1 }]", "F0204", "http://{{ a }}"),
     ("users = 1\nrequest = 'GET http://127.0.0.1:2/{{ item }}'", "F0460", "item"),

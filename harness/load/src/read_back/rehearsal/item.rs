@@ -7,36 +7,24 @@
 use std::time::Duration;
 
 use tally_clients::Exchange;
-use tally_config::Effect;
 use tally_history::{Completion, Found, Status};
 use tally_trial::TrialError;
 
 use crate::read_back::{Reader, Round};
-use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session};
+use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session, Version};
 use crate::scenario::Steps;
 use crate::scenario::walk::Walk;
 
-/// A request that succeeded.
-#[derive(Clone, Debug)]
-pub(super) struct Action {
-    /// The index of the step, or of the request in a load without steps.
-    pub(super) step: usize,
-    /// The step's `effect` in the experiment. In a load without steps, every request counts as a write.
-    pub(super) declared_effect: Option<Effect>,
-    /// The values of the iteration after this request.
-    pub(super) values: Session,
-    /// The response was `202 Accepted`, so the effect may appear later.
-    pub(super) may_apply_later: bool,
-    /// The request as it was sent, and its status.
-    pub(super) evidence: String,
-}
-
-/// An item in the service, with the requests that may have changed it.
+/// What a rehearsed iteration has stored in the service.
 pub(super) struct Item<'a> {
     pub(super) reader: &'a Reader<'a>,
     pub(super) position: RequestPosition,
-    /// The requests of the iteration, starting with the first that declares an effect.
-    pub(super) actions: Vec<Action>,
+    /// The requests that succeeded, starting with the first that declares an effect.
+    pub(super) versions: Vec<Version>,
+    /// The latest of them as it was sent, and its status.
+    pub(super) evidence: String,
+    /// Its response was `202 Accepted`, so its effect may appear later.
+    pub(super) may_apply_later: bool,
     /// The number of the user that owns the item; `None` if the load has no login.
     user: Option<u32>,
     /// The newest session, if a read made the user log in again.
@@ -57,7 +45,9 @@ impl<'a> Item<'a> {
         Self {
             reader,
             position,
-            actions: Vec::new(),
+            versions: Vec::new(),
+            evidence: String::new(),
+            may_apply_later: false,
             user,
             login: None,
             is_login_new: false,
@@ -69,31 +59,12 @@ impl<'a> Item<'a> {
         self.reader.loads.load(self.position.load)
     }
 
-    pub(super) const fn has_no_actions(&self) -> bool {
-        self.actions.is_empty()
-    }
-
     /// Appends a request that succeeded. `as_sent` is its text, for evidence.
-    pub(super) fn add_action(
-        &mut self,
-        step: usize,
-        declared_effect: Option<Effect>,
-        values: Session,
-        completion: &Completion,
-        as_sent: String,
-    ) {
+    pub(super) fn add(&mut self, version: Version, completion: &Completion, as_sent: String) {
         let status = completion.status.map(|status| format!(" -> {status}"));
-        self.actions.push(Action {
-            step,
-            declared_effect,
-            values,
-            may_apply_later: completion.status == Some(Status::Http(202)),
-            evidence: as_sent + &status.unwrap_or_default(),
-        });
-    }
-
-    pub(super) fn steps(&self) -> Vec<usize> {
-        self.actions.iter().map(|action| action.step).collect()
+        self.versions.push(version);
+        self.evidence = as_sent + &status.unwrap_or_default();
+        self.may_apply_later = completion.status == Some(Status::Http(202));
     }
 
     /// The new session, if a read has made the user log in again since the last call.
@@ -105,40 +76,31 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// The values for reading the item: those after the last request that declares an effect, with the newest
-    /// credentials. The read-back after the load chooses them in the same way.
-    pub(super) fn values_for_read(&self) -> Session {
-        let last_with_effect = self
-            .actions
-            .iter()
-            .rfind(|action| action.declared_effect.is_some());
-        let mut values = last_with_effect
-            .map(|action| action.values.clone())
-            .unwrap_or_default();
-        if let (Some(scenario), Some(login)) = (&self.load().scenario, &self.login) {
-            scenario.adopt_login(&mut values, login);
+    /// The values for reading the item of `version`, with the newest credentials.
+    pub(super) fn values_for_read(&self, version: usize) -> Session {
+        let mut values = self.versions[version].session.clone();
+        if let Some(scenario) = &self.load().scenario {
+            let latest = self.versions.iter().rfind(|version| version.effect.is_some());
+            for login in latest
+                .map(|latest| &latest.session)
+                .into_iter()
+                .chain(&self.login)
+            {
+                scenario.adopt_login(&mut values, login);
+            }
         }
         values
     }
 
-    /// Runs `read` on the item under the name that it had before the latest request.
-    pub(super) fn with_previous_name<T>(&mut self, read: impl FnOnce(&mut Self) -> T) -> T {
-        let latest = self.actions.pop();
-        let result = read(self);
-        self.actions.extend(latest);
-        result
-    }
-
-    /// Polls the item until the result of `judge` satisfies `is_wanted`, or `max_wait` has passed. Inconclusive
-    /// replies are retried for `self.timeout`, if that is longer.
+    /// Polls the item of `version` until `judge` says that the reply is the wanted one, or `max_wait` has passed. `judge` also
+    /// returns what it found; inconclusive replies are retried for `self.timeout`, if that is longer.
     ///
     /// Returns the last reply; `None` if there was none, or if the session may have expired and a new login failed.
     pub(super) fn read_until(
         &mut self,
-        check: &ReadBackCheck,
+        (check, version): (&ReadBackCheck, usize),
         max_wait: Duration,
-        mut judge: impl FnMut(&Exchange) -> Found,
-        is_wanted: impl Fn(Found) -> bool,
+        mut judge: impl FnMut(&Exchange) -> (Found, bool),
     ) -> Result<Option<Exchange>, TrialError> {
         let reader = self.reader;
         let began = reader.transport.now();
@@ -152,19 +114,19 @@ impl<'a> Item<'a> {
         };
 
         reader.in_rounds(&report_progress, || {
-            let values = self.values_for_read();
+            let values = self.values_for_read(version);
             let sent_at = reader.transport.now();
             let Some(exchange) =
                 reader.read_extra(check, self.position, &values.values(&self.load().rows))?
             else {
                 return Ok(Round::Done);
             };
-            let found = judge(&exchange);
+            let (found, is_wanted) = judge(&exchange);
             last_reply = Some(exchange);
             // The session is known to be valid if the item is visible, or right after the request that succeeded.
             let is_session_valid = found == Found::Kept || is_first_read;
             is_first_read = false;
-            if is_wanted(found) && is_session_valid {
+            if is_wanted && is_session_valid {
                 return Ok(Round::Done);
             }
 
@@ -173,7 +135,7 @@ impl<'a> Item<'a> {
                 Found::Unknown => inconclusive_deadline,
                 _ => began + tally_base::nanos(max_wait),
             };
-            let is_last_read = is_wanted(found) || sent_at >= deadline;
+            let is_last_read = is_wanted || sent_at >= deadline;
 
             // A service may refuse an expired session, or hide the item from it. So an inconclusive or final reply
             // counts only if it directly follows a login.

@@ -1,15 +1,8 @@
-//! Learns what a request does to a stored item, from the results of one read-back check before and after it. This is
-//! part of the *rehearsal*, a few iterations that Tally sends before the load. A check *holds* when it is true.
-//!
-//! | the check, around a request | the request is |
-//! |---|---|
-//! | false, then true | a write |
-//! | true, then false | a delete, whether the service removes the item or marks it |
-//! | false with the new values, then true | an update |
-//! | true, then true | not covered by this check |
-//! | false, then false | a step on the way, if the check holds later |
+//! Fills the table of one check. After each step of a rehearsed iteration, it evaluates all claims so far, and notes which of their
+//! facts the step has flipped. A check *holds* when it is true.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tally_clients::Exchange;
@@ -18,574 +11,570 @@ use tally_history::{Change, Doubt, Found};
 use tally_request::CellType;
 use tally_trial::TrialError;
 
-use super::item::{Action, Item};
-use super::other_items::{self, has_other_name};
+use super::item::Item;
 use crate::empty_reply::Empty;
-use crate::outcome::{self, describe, operands};
-use crate::read_back::control::UNWRITTEN_NUMBER;
+use crate::outcome::{self, operands};
+use crate::read_back::claims::{Claims, Row, key};
+use crate::read_back::doubts::{MARK_REMEDY, never_held};
 use crate::read_back::listing;
-use crate::read_back::unproven::{NEVER_HELD_REMEDY, missing_field_hint};
-use crate::requests::observations::{Deletion, Mismatch, Observations, Path, Renaming};
 use crate::requests::sample_replies::holds_only_if_absent;
-use crate::requests::{ReadBackCheck, Session};
-use crate::scenario::read_back::item_variables;
+use crate::requests::table::{Encounter, Entry, Fact, Flips, Path, Table};
+use crate::requests::{Identity, ReadBackCheck, Session, Version};
 
 /// The wait for a change that has already failed to appear within the check's `within` once.
 const SHORT_WAIT: Duration = Duration::from_millis(200);
-/// How often a check waits to see whether a step without an `effect` removes the item some time later.
+/// How often a check waits to see whether a step without an `effect` changes the item some time later.
 const MAX_IDLE_WAITS: u32 = 3;
-/// How often a missing item is read while the replies are inconclusive, such as a 429.
-const MAX_ABSENCE_READS: usize = 2;
+/// How many of an iteration's newest places are read after each step, besides its first. A loop can make many.
+const MAX_RECENT_PLACES: usize = 4;
 
-/// A result with which the check failed after `steps`. It becomes the expected result after those steps only once the
-/// service is known to have worked correctly.
-#[derive(Debug)]
-struct Miss {
-    steps: Vec<usize>,
-    state: Found,
-    /// The state before the last step; none if that step declares a write.
-    before: Option<Found>,
-}
-
-/// What the check has seen of the current item.
+/// What the check has seen of the current iteration.
 #[derive(Debug, Default)]
-struct ItemView {
-    /// The latest reply.
-    reply: Option<Exchange>,
-    /// The check's result for that reply.
-    state: Option<Found>,
-    /// The values of the last change.
-    values: Option<Session>,
-    /// The kind of reply for the item before it was written, if that was empty.
-    unwritten_reply: Option<Empty>,
-    /// A step has deleted the item, by its declared effect or by observation.
-    is_deleted: bool,
+struct View {
+    /// The latest reply for each place.
+    replies: BTreeMap<usize, Exchange>,
+    /// The reply for the place that the next step is about to write for the first time.
+    unwritten: Option<Exchange>,
+    /// The kind of reply for the first item before it was written, if that was empty.
+    missing: Option<Empty>,
+    /// The steps so far that may have changed something.
+    path: Path,
+    /// What each clause has read so far, by item.
+    values: BTreeMap<usize, BTreeSet<(usize, Vec<String>)>>,
+    /// The items that a step has removed.
+    removed: BTreeSet<usize>,
+    has_held: bool,
     /// The state is unknown, so later steps show nothing.
-    is_state_unknown: bool,
-    misses: Vec<Miss>,
-    /// The ways in which the item failed the check before any step deleted it.
-    unfinished: Vec<Mismatch>,
-    /// The check held for it, until a step deleted it.
-    was_deletion_observed: bool,
+    is_blind: bool,
 }
 
-/// Follows one check through a rehearsal, and collects what the check detects.
+/// Follows one check through a rehearsal.
 pub(super) struct Witness<'a> {
     pub(super) check: &'a ReadBackCheck,
-    pub(super) observed: Observations,
-    item_view: ItemView,
-    /// The misses of earlier items, after which the check did not hold.
-    unconfirmed_misses: Vec<Miss>,
-    /// The sequences of steps after which the expected result did not appear in time.
-    timed_out_paths: BTreeSet<Path>,
+    pub(super) table: Table,
+    view: View,
     /// See [`MAX_IDLE_WAITS`].
     idle_waits: u32,
     /// Changes may take time to appear.
     may_lag: bool,
-    /// The check has held at least once, for any item.
-    has_held: bool,
-    /// How the service reports a missing item is still to be learnt.
-    must_learn_absence: bool,
-    /// The steps seen so far that declare a write. The check should hold at or after each of them.
-    declared_writes: BTreeSet<usize>,
-    /// The steps at or after which the check has held.
+    /// The check has held after at least one step.
+    pub(super) has_held: bool,
+    /// The writes after which the check did not hold: the doubt about each, and whether it had held before.
+    failures: BTreeMap<usize, (Doubt, bool)>,
+    /// The steps at or after which the check has held for their item.
     confirmed_steps: BTreeSet<usize>,
-    /// The steps without an `effect` that set a compared variable to the value that it had.
-    same_value_steps: BTreeSet<usize>,
-    /// Describes a write and the read that missed it. Reported if the check never holds.
-    evidence: Option<String>,
     /// The steps that sent a number of the rehearsal, and whose write the check then missed.
     missed_with_number: BTreeSet<usize>,
 }
 
-const fn is_absent(found: Found) -> bool {
-    matches!(found, Found::Gone | Found::Changed)
+/// The facts of a claim that differ between two rows. Its marks count only for a declared step that shows in no other way,
+/// because a page may also have them in a passing notice.
+fn flips(before: &Row, after: &Row, is_declared: bool) -> Flips {
+    let flipped = after
+        .facts_with(before)
+        .filter(|fact| before.has(*fact) != after.has(*fact));
+    let flipped = flipped
+        .filter(|fact| *fact != Fact::Holds)
+        .map(|fact| (fact, after.has(fact)));
+    let (mut marks, others): (Flips, Flips) = flipped.partition(|(fact, _)| matches!(fact, Fact::Mark(_)));
+    marks.retain(|_, appears| *appears && is_declared);
+    if others.is_empty() { marks } else { others }
 }
 
 impl<'a> Witness<'a> {
     pub(super) fn new(check: &'a ReadBackCheck) -> Self {
-        let observed = check.observed().clone();
+        let known = check.observed();
         Self {
             check,
-            must_learn_absence: check.reads_beyond_status && !check.is_listing && observed.changes.is_empty(),
-            observed,
-            item_view: ItemView::default(),
-            unconfirmed_misses: Vec::new(),
-            timed_out_paths: BTreeSet::new(),
+            table: Table {
+                fails_for_old_item: known.fails_for_old_item,
+                returns_marks: known.returns_marks,
+                slow_steps: known.slow_steps.clone(),
+                ..Table::default()
+            },
+            view: View::default(),
             idle_waits: 0,
             may_lag: check.states_within && !check.within.is_zero(),
             has_held: false,
-            declared_writes: BTreeSet::new(),
+            failures: BTreeMap::new(),
             confirmed_steps: BTreeSet::new(),
-            same_value_steps: BTreeSet::new(),
-            evidence: None,
             missed_with_number: BTreeSet::new(),
         }
     }
 
-    /// Turns to a new item.
+    /// Turns to a new iteration.
     pub(super) fn begin_item(&mut self) {
-        self.unconfirmed_misses
-            .extend(std::mem::take(&mut self.item_view).misses);
+        self.view = View::default();
     }
 
-    /// Whether the check has held at or after every write, so that another iteration would show nothing new.
+    fn open_failures(&self) -> impl Iterator<Item = &(Doubt, bool)> {
+        let open = self
+            .failures
+            .iter()
+            .filter(|(step, _)| !self.confirmed_steps.contains(step));
+        open.map(|(_, failure)| failure)
+    }
+
+    /// Whether the check has held at or after every write.
     pub(super) fn is_satisfied(&self) -> bool {
-        let seems_unchanged = |step: &usize| self.observed.changes.get(step) == Some(&Change::Unchanged);
-        self.has_held
-            && self.declared_writes.is_subset(&self.confirmed_steps)
-            && !self.same_value_steps.iter().any(seems_unchanged)
+        self.has_held && self.open_failures().next().is_none()
     }
 
     /// The doubt to report if the check failed after a declared write and held at no other time.
     pub(super) fn never_held(&self) -> Option<Doubt> {
-        if self.has_held || self.check.is_trusted {
-            return None;
-        }
-        Some(Doubt::new(self.evidence.clone()?, NEVER_HELD_REMEDY))
+        let (doubt, _) = self.open_failures().last().filter(|_| !self.has_held)?;
+        Some(doubt.clone())
     }
 
     /// Forgets all that it has seen, if the numbers of the rehearsal may be why a write never appeared. They are far above those of
     /// the load, and a correct service may round or clamp them. The load's own items then show whether the check works.
     pub(super) fn forget_if_misled_by_numbers(&mut self) {
         if !self.missed_with_number.is_subset(&self.confirmed_steps) {
-            let fails_for_old_item = self.observed.fails_for_old_item;
+            let fails_for_old_item = self.table.fails_for_old_item;
             *self = Self::new(self.check);
-            self.observed.fails_for_old_item = fails_for_old_item;
+            self.table.fails_for_old_item = fails_for_old_item;
         }
     }
 
-    /// Whether `action` is meant to write, and `n` or a counter may be a part of what it wrote.
-    fn writes_number(&self, item: &Item<'_>, action: &Action) -> bool {
-        let (load, session) = (item.load(), &action.values);
-        let writes = match action.declared_effect {
-            Some(effect) => effect == Effect::Write,
-            None => load.sets_compared_variable(action.step),
-        };
-        // An id has the number too, but as a part of a name.
-        let number = item.position.n.to_string();
-        let mut beside_ids = session
-            .variables
-            .iter()
-            .flat_map(|value| value.text().split(&session.id));
-        writes
-            && (load.sends_numbers || self.check.uses_number || beside_ids.any(|text| text.contains(&number)))
+    /// The table, with a doubt for each write that made the check fail for good.
+    pub(super) fn into_table(mut self) -> Table {
+        let spoilers = self.open_failures().filter(|(_, had_held)| *had_held);
+        let doubts: Vec<Doubt> = spoilers.map(|(doubt, _)| doubt.clone()).collect();
+        self.table.doubts.extend(doubts);
+        Arc::make_mut(&mut self.table.steps).retain(|step, _| !self.table.unclear_steps.contains(step));
+        self.table
     }
 
-    /// Accepts the misses after steps that promise no write, if they began in the state that is expected.
-    pub(super) fn finish(&mut self) {
-        self.begin_item();
-        for Miss { steps, state, before } in std::mem::take(&mut self.unconfirmed_misses) {
-            if before.is_some() && self.observed.state_after(&steps[..steps.len() - 1]) == before {
-                self.observed.note_state(&steps, state);
-            }
-        }
-    }
-
-    fn judge(&self, item: &Item<'_>, reply: &Exchange, values: &Session) -> Found {
-        let values = values.values(&item.load().rows);
-        outcome::found(
+    fn claims<'c>(&self, item: &Item<'c>, versions: &'c [Version]) -> Claims<'c>
+    where
+        'a: 'c,
+    {
+        Claims::new(
             item.reader.loads,
-            self.check,
-            reply,
-            &values,
-            self.item_view.unwritten_reply,
+            item.load(),
+            (self.check, &self.table),
+            versions,
         )
-        .0
     }
 
-    /// Reads the item before its first write, if `values` name it already.
-    pub(super) fn read_before(&mut self, item: &Item<'_>, values: &Session) -> Result<(), TrialError> {
+    /// The row of `version` in `reply`. Without a reply that says something, the item counts as absent.
+    fn row(&self, claims: &Claims<'_>, version: usize, reply: Option<&Exchange>) -> Row {
+        reply.map_or(Row::ABSENT, |reply| claims.row(version, reply, self.view.missing))
+    }
+
+    /// Whether `session` names an item before `step` is sent.
+    pub(super) fn knows_key(&self, item: &Item<'_>, step: usize, session: &Session) -> bool {
         let (check, load) = (self.check, item.load());
-        let request_values = values.values(&load.rows);
-        let key_variables = item_variables(item.reader.loads, item.position.load, check);
-        let service_assigns_key = load
-            .scenario
-            .as_ref()
-            .is_some_and(|scenario| !scenario.key_variables.is_empty());
-        let is_key_known = !check.needs_captured_value
-            && !service_assigns_key
-            && key_variables
-                .iter()
-                .all(|key| request_values.variables[*key].kind() != CellType::Unset)
-            && check.request.bound.check(&request_values).is_ok();
-        if !is_key_known {
-            return Ok(());
-        }
-        let Some(reply) = item.reader.read_extra(check, item.position, &request_values)? else {
-            return Ok(());
-        };
-
-        // An empty reply that passes is a miss, unless absence is what the check is for.
-        let wants_absence = self.observed.fails_for_old_item || holds_only_if_absent(check, &request_values);
-        if !load.is_single_write() || !wants_absence {
-            self.item_view.unwritten_reply = Empty::of(&check.request, &reply);
-        }
-        self.observed.has_seen_empty_reply |= self.item_view.unwritten_reply == Some(Empty::Nothing);
-        let state = self.judge(item, &reply, values);
-        self.has_held |= state == Found::Kept;
-        self.observed.has_seen_absence |= is_absent(state);
-        self.item_view.state = Some(state);
-        self.item_view.reply = Some(reply);
-        Ok(())
+        !check.needs_captured_value
+            && !load.captures(step, &check.key_variables)
+            && (check.key_variables.iter()).all(|key| session.variables[*key].kind() != CellType::Unset)
+            && check.request.bound.check(&session.values(&load.rows)).is_ok()
     }
 
-    /// Learns how a missing item fails the check. If the service names its items, this reads a name that it has not given.
-    fn learn_absence(&self, item: &Item<'_>, action: &Action) -> Result<(), TrialError> {
-        let (check, reader) = (self.check, item.reader);
-        let mut reply = self.item_view.reply.clone();
-        let judge = |reply: &Exchange| self.judge(item, reply, &action.values);
-        for _ in 0..MAX_ABSENCE_READS {
-            if reply.as_ref().is_some_and(|reply| judge(reply) != Found::Unknown) {
-                break;
-            }
-            let request_values = action.values.values(&item.load().rows);
-            reply = reader.with_unwritten_values(
-                check,
-                item.position.load,
-                &request_values,
-                UNWRITTEN_NUMBER,
-                |values, names_other_item| {
-                    if names_other_item {
-                        reader.read_extra(check, item.position, values)
-                    } else {
-                        Ok(None)
-                    }
-                },
-            )?;
-        }
-
-        if let Some(reply) = reply.filter(|reply| judge(reply) == Found::Changed)
-            && let Some(absent) = operands(check, &reply).filter(|absent| !absent.is_empty())
-        {
-            check.unwritten_item_values.get_or_init(|| absent);
-        }
-        Ok(())
-    }
-
-    /// Reads the item after its latest request, and learns what that did.
-    pub(super) fn read_after(&mut self, item: &mut Item<'_>) -> Result<(), TrialError> {
-        let Some(action) = item.actions.last().cloned() else {
-            return Ok(());
-        };
-        if self.item_view.is_state_unknown {
+    /// Reads the place that `step` is about to write, if that is a new one and `session` names it already.
+    pub(super) fn read_before(
+        &mut self,
+        item: &Item<'_>,
+        step: usize,
+        session: &Session,
+    ) -> Result<(), TrialError> {
+        let (check, load) = (self.check, item.load());
+        self.view.unwritten = None;
+        let is_known = |version: &Version| key(check, &version.session) == key(check, session);
+        if self.view.is_blind || item.versions.iter().any(is_known) || !self.knows_key(item, step, session) {
             return Ok(());
         }
-        if std::mem::take(&mut self.must_learn_absence) {
-            self.learn_absence(item, &action)?;
-        }
-        let old_values = self
-            .item_view
-            .values
-            .clone()
-            .unwrap_or_else(|| action.values.clone());
-        let Some(reply) = self.settled_reply(item, &action, &old_values)? else {
-            self.item_view.is_state_unknown = true;
+        let values = session.values(&load.rows);
+        let Some(reply) = item.reader.read_extra(check, item.position, &values)? else {
             return Ok(());
         };
 
-        let entries = listing::entry_count(item.reader.loads, self.check, &reply);
-        self.observed.longest_listing = self.observed.longest_listing.max(entries);
-        if action.declared_effect == Some(Effect::Write) {
-            self.declared_writes.insert(action.step);
-        }
-
-        // One reply is judged twice: with the values from before the request, and with those after it.
-        let found_with_old = self.judge(item, &reply, &old_values);
-        let found_with_new = self.judge(item, &reply, &action.values);
-        let holds = [found_with_old, found_with_new].contains(&Found::Kept);
-        if self.item_view.is_deleted {
-            // The deletion was under the old name, which the read-back does not ask for.
-            if action.declared_effect == Some(Effect::Write)
-                && has_other_name(self.check, item, &old_values, &action.values)
+        if item.versions.is_empty() {
+            // An empty reply that passes is a miss, unless absence is what the check is for.
+            let wants_absence = self.table.fails_for_old_item || holds_only_if_absent(check, &values);
+            let empty = Empty::of(&check.request, &reply);
+            self.view.missing = empty.filter(|_| !load.is_single_write() || !wants_absence);
+            let (found, _) = outcome::found(item.reader.loads, check, &reply, &values, self.view.missing);
+            let is_absent = matches!(found, Found::Gone | Found::Changed);
+            self.table.has_seen_absence |= is_absent;
+            if let Some(absent) = operands(check, &reply).filter(|values| !values.is_empty())
+                && is_absent
+                && empty.is_none()
+                && !check.is_listing
             {
-                self.observed.renamings.insert(action.step, Renaming::SecondItem);
+                check.unwritten_item_values.get_or_init(|| absent);
             }
-            if holds && other_items::may_take_freed_id(self.check, item, &action) {
-                self.observed.steps_taking_freed_id.insert(action.step);
-                // Under load, that id goes to other iterations too, so the step promises nothing that it does not declare.
-                if action.declared_effect.is_none() {
-                    self.item_view.is_state_unknown = true;
-                    return Ok(());
-                }
-            }
-        } else if !self.observed.renamings.contains_key(&action.step)
-            && let Some(renaming) = other_items::observe_renaming(
-                self.check,
-                item,
-                &action,
-                &old_values,
-                self.observed.holds_without_redirect,
-            )?
-        {
-            self.observed.renamings.insert(action.step, renaming);
         }
-
-        if is_absent(found_with_new) && self.writes_number(item, &action) {
-            self.missed_with_number.insert(action.step);
-        }
-        let is_write = match action.declared_effect {
-            Some(effect) => effect == Effect::Write,
-            None => found_with_new == Found::Kept && self.item_view.state != Some(Found::Kept),
-        };
-        let state = if found_with_old == Found::Kept && !is_write {
-            if found_with_new == Found::Kept && item.load().sets_compared_variable(action.step) {
-                self.same_value_steps.insert(action.step);
-            }
-            self.note_untouched(item, &action);
-            Found::Kept
-        } else if found_with_new == Found::Kept {
-            self.note_written(item, &action, &reply);
-            Found::Kept
-        } else if is_absent(found_with_old) && is_absent(found_with_new) {
-            let mismatch = outcome::mismatch(
-                self.check,
-                &reply,
-                &action.values.values(&item.load().rows),
-                found_with_new,
-            );
-            let state = mismatch.state;
-            self.note_absent(item, &action, &reply, state);
-            self.note_mismatch(item, mismatch);
-            state
-        } else {
-            // An update did not appear, the item is doubled, or the reply says nothing. Later steps can still be
-            // judged only in the last case, and only if the check did not hold before this step.
-            self.item_view.is_state_unknown =
-                found_with_new != Found::Unknown || self.item_view.state == Some(Found::Kept);
-            // The deleted state was not observed, so it cannot be told from that of an unfinished item.
-            if action.declared_effect == Some(Effect::Delete) && !self.item_view.unfinished.is_empty() {
-                self.observed.note_visibility(action.step, false);
-            }
-            found_with_new
-        };
-
-        if state == Found::Kept {
-            self.confirm_earlier_steps(item, &reply);
-        } else if action.declared_effect == Some(Effect::Write) {
-            self.evidence = Some(self.describe(item, &action, &reply));
-        }
-        if action.declared_effect.is_some()
-            || (found_with_new == Found::Kept && found_with_old != Found::Kept)
-        {
-            self.item_view.values = Some(action.values);
-        }
-        self.item_view.state = Some(state);
-        self.item_view.reply = Some(reply);
+        self.view.unwritten = Some(reply);
         Ok(())
     }
 
-    /// The reply once `action` has had the time to take effect; none if there is no time for that.
+    /// Reads the iteration's items after its latest request, and notes what that did.
+    pub(super) fn read_after(&mut self, item: &mut Item<'_>) -> Result<(), TrialError> {
+        if self.view.is_blind {
+            return Ok(());
+        }
+        let versions = item.versions.clone();
+        let last = versions.len() - 1;
+        let claims = self.claims(item, &versions);
+        let place = claims.places[last];
+        let mut old_replies = std::mem::take(&mut self.view.replies);
+        old_replies.extend(self.view.unwritten.take().map(|reply| (last, reply)));
+
+        let before = self.row(&claims, last, old_replies.get(&place));
+        let reply = self.settled_reply(item, &claims, &before)?;
+        let after = reply
+            .as_ref()
+            .map(|reply| claims.row(last, reply, self.view.missing));
+        if let (Some(reply), Some(after)) = (&reply, &after) {
+            self.note_failure(item, reply, after);
+        }
+        let (Some(reply), Some(Found::Kept | Found::Gone | Found::Changed)) =
+            (reply, after.map(|row| row.found))
+        else {
+            // A service may deny the read of a draft. Later steps can still be followed, if there was nothing to see so far.
+            self.view.is_blind = self.view.has_held || !old_replies.keys().all(|known| *known == place);
+            return Ok(());
+        };
+        if self.table.returns_marks.is_none() && self.row(&claims, last, Some(&reply)).is_shown {
+            self.table.returns_marks = Some(self.returns_marks(item, &claims, &reply)?);
+        }
+        let entries = listing::entry_count(item.reader.loads, self.check, &reply);
+        self.table.longest_listing = self.table.longest_listing.max(entries);
+        self.view.replies.insert(place, reply);
+
+        let others = old_replies
+            .keys()
+            .rev()
+            .filter(|other| **other != place && **other != last);
+        let followed = others
+            .enumerate()
+            .filter(|(age, other)| *age < MAX_RECENT_PLACES || **other == 0);
+        for (_, &other) in followed {
+            let judge = |reply: &Exchange| {
+                let row = claims.row(other, reply, self.view.missing);
+                (row.found, row.is_shown)
+            };
+            let reply = item.read_until((self.check, other), Duration::ZERO, judge)?;
+            self.view.replies.extend(reply.map(|reply| (other, reply)));
+        }
+
+        // An item has moved if it leaves its place as it appears in a new one.
+        if last > 0 && place == last && self.row(&claims, last, self.view.replies.get(&place)).is_shown {
+            let [was_shown, is_shown] = [&old_replies, &self.view.replies].map(|replies| {
+                self.row(&claims, last - 1, replies.get(&claims.places[last - 1]))
+                    .is_shown
+            });
+            self.table.entry(versions[last].step).moves |= was_shown && !is_shown;
+        }
+        self.note_step(item, &self.claims(item, &versions), &old_replies);
+        Ok(())
+    }
+
+    /// Whether the check needs the marks of the latest step's item, and `reply` has one. It must be in a second reply too, because
+    /// a page may have it only in a passing notice.
+    fn returns_marks(
+        &self,
+        item: &mut Item<'_>,
+        claims: &Claims<'_>,
+        reply: &Exchange,
+    ) -> Result<bool, TrialError> {
+        let last = claims.versions.len() - 1;
+        let needs_marks = matches!(
+            self.check.identity,
+            Identity::Assigned { compares_mark: false } | Identity::Planned { has_number: true }
+        );
+        if !needs_marks || !claims.has_mark(last, reply) {
+            return Ok(false);
+        }
+        let again = item.read_until((self.check, claims.places[last]), self.check.within, |reply| {
+            (
+                claims.row(last, reply, self.view.missing).found,
+                claims.has_mark(last, reply),
+            )
+        })?;
+        Ok(again.is_some_and(|reply| claims.has_mark(last, &reply)))
+    }
+
+    /// The reply once the latest step has had the time to take effect; none if there is no time for that.
     fn settled_reply(
         &mut self,
         item: &mut Item<'_>,
-        action: &Action,
-        old_values: &Session,
+        claims: &Claims<'_>,
+        before: &Row,
     ) -> Result<Option<Exchange>, TrialError> {
-        let (check, reader, load) = (self.check, item.reader, item.load());
-        let unwritten_reply = self.item_view.unwritten_reply;
-        let judge = |reply: &Exchange, values: &Session| {
-            outcome::found(
-                reader.loads,
-                check,
-                reply,
-                &values.values(&load.rows),
-                unwritten_reply,
-            )
-            .0
-        };
-        let judge_old_or_new = |reply: &Exchange| match judge(reply, old_values) {
-            Found::Kept => Found::Kept,
-            _ => judge(reply, &action.values),
-        };
-        let holds = |found| found == Found::Kept;
-        self.may_lag |= action.may_apply_later;
-
-        if action.declared_effect.is_none() && self.item_view.state == Some(Found::Kept) {
-            // The step declares no effect, so only waiting can rule out a delayed one. A miss may also come from a lagging replica.
-            // A step that happened to send the value that the item had has shown nothing yet.
-            let is_retried = self.same_value_steps.contains(&action.step);
-            let is_effect_known = self.observed.changes.contains_key(&action.step) && !is_retried;
-            let reply = item.read_until(check, Duration::ZERO, judge_old_or_new, holds)?;
-            let is_there = reply.as_ref().is_some_and(|reply| holds(judge_old_or_new(reply)));
-            if is_there && (is_effect_known || !self.may_lag) {
-                return Ok(reply);
-            }
-            if is_there && !is_retried && self.idle_waits == MAX_IDLE_WAITS {
-                return Ok(None);
-            }
-            if is_there && !is_retried {
-                self.idle_waits += 1;
-            }
-            reader
-                .cx
-                .status(&format!("rehearsing the check `{}`", check.name));
-            reader.transport.sleep(check.within, &|| reader.cx.is_cancelled());
-            return item.read_until(check, Duration::ZERO, judge_old_or_new, holds);
-        }
-
-        // If the result has already failed to appear after these steps, the full wait is not repeated.
-        let path = self.observed.path(item.steps());
-        if self.timed_out_paths.contains(&path) {
+        let (check, missing, last) = (self.check, self.view.missing, claims.versions.len() - 1);
+        let Version { step, effect, .. } = claims.versions[last];
+        self.may_lag |= item.may_apply_later;
+        let is_slow = self.table.slow_steps.contains(&step);
+        if is_slow {
             item.timeout = item.timeout.min(SHORT_WAIT);
         }
-        let wait = match action.declared_effect {
-            None if self.item_view.is_deleted => Duration::ZERO,
-            _ if self.timed_out_paths.contains(&path) => check.within.min(SHORT_WAIT),
-            _ => check.within,
+        let mut wait = if is_slow {
+            check.within.min(SHORT_WAIT)
+        } else {
+            check.within
         };
-        let is_wanted = |found| match action.declared_effect {
-            Some(Effect::Delete) => is_absent(found),
-            Some(Effect::Write) | None => holds(found),
-        };
-        let (mut has_missed, mut has_wanted_result) = (false, false);
-        let judge_and_track = |reply: &Exchange| {
-            let found = match action.declared_effect {
-                Some(Effect::Write) => judge(reply, &action.values),
-                Some(Effect::Delete) | None => judge_old_or_new(reply),
-            };
-            has_wanted_result = is_wanted(found);
+        let is_new = claims.entry(last).is_none() || item.load().sets_compared_variable(step);
+        if effect.is_none()
+            && (self.view.removed.contains(&claims.items[last])
+                || (before.holds() && !(self.may_lag && is_new)))
+        {
+            wait = Duration::ZERO;
+        } else if effect.is_none() && before.holds() && !is_slow {
+            // Only waiting can rule out a delayed effect.
+            if self.idle_waits == MAX_IDLE_WAITS {
+                return Ok(None);
+            }
+            self.idle_waits += 1;
+        }
+
+        let may_lag = self.may_lag;
+        let (mut has_missed, mut is_wanted, mut has_lost_facts) = (false, false, false);
+        let reply = item.read_until((check, claims.places[last]), wait, |reply| {
+            let after = claims.row(last, reply, missing);
+            let flips = flips(before, &after, effect.is_some());
+            has_lost_facts = flips.values().any(|value| !value);
+            is_wanted = after.found != Found::Unknown
+                && match effect {
+                    Some(Effect::Write) => after.holds() && (last == 0 || !may_lag || !flips.is_empty()),
+                    Some(Effect::Delete) => !after.holds() && (!before.is_shown || !flips.is_empty()),
+                    None => !flips.is_empty() || (wait.is_zero() && after.holds()),
+                };
             // A reply that says nothing, such as a 403 or a 429, may hide a delay too.
-            has_missed |= !has_wanted_result;
-            found
-        };
-        let reply = item.read_until(check, wait, judge_and_track, is_wanted)?;
-        self.may_lag |= has_missed && has_wanted_result;
-        if !has_wanted_result {
-            self.timed_out_paths.insert(path);
+            has_missed |= !is_wanted;
+            (after.found, is_wanted)
+        })?;
+        self.may_lag |= has_missed && is_wanted;
+        if !is_wanted && !wait.is_zero() {
+            self.table.slow_steps.insert(step);
+        }
+
+        // An undeclared delete cannot be told from the miss of a lagging replica, until it has lasted.
+        if effect.is_none() && has_lost_facts && !claims.entry(last).is_some_and(Entry::is_visible) {
+            return item.read_until((check, claims.places[last]), check.within, |reply| {
+                let after = claims.row(last, reply, missing);
+                (
+                    after.found,
+                    after.found != Found::Unknown && flips(before, &after, false).is_empty(),
+                )
+            });
         }
         Ok(reply)
     }
 
-    /// The check holds with the values from before a step that is no write.
-    fn note_untouched(&mut self, item: &Item<'_>, action: &Action) {
-        if self.item_view.state == Some(Found::Kept) {
-            self.observed.note_change(action.step, Change::Unchanged);
-        }
-        if action.declared_effect.is_some() {
-            self.observed.note_visibility(action.step, false);
-        }
-        self.observed.note_held(&item.steps());
-    }
-
-    /// The check holds with the values of `action`.
-    fn note_written(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange) {
-        let is_renamed = (self.item_view.values.as_ref())
-            .is_some_and(|old_values| has_other_name(self.check, item, old_values, &action.values));
-        let held_before = (self.item_view.reply.as_ref())
-            .is_some_and(|before| !is_renamed && self.judge(item, before, &action.values) == Found::Kept);
-
-        let is_first_action = item.actions.len() == 1;
-        // A check that holds before the first write is for the negative control to judge.
-        if is_first_action && held_before {
-            return;
-        }
-        let change = if held_before {
-            Change::Unchanged
-        } else if !is_first_action && self.item_view.state == Some(Found::Kept) {
-            Change::Update
-        } else {
-            Change::Write
-        };
-        self.observed.note_change(action.step, change);
-        self.observed
-            .note_visibility(action.step, change != Change::Unchanged);
-        self.observed.note_held(&item.steps());
-        self.observed.has_seen_content |= Empty::of(&self.check.request, reply).is_none();
-        self.item_view.is_deleted = false;
-        self.item_view.was_deletion_observed = false;
-    }
-
-    /// The check is false with the values from before and after `action`.
-    fn note_absent(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange, state: Found) {
-        let is_write = action.declared_effect == Some(Effect::Write);
-        let held_before = self.item_view.state == Some(Found::Kept);
-        self.item_view.is_deleted |= action.declared_effect == Some(Effect::Delete);
-        if held_before && !is_write {
-            self.observed.note_change(action.step, Change::Delete);
-            self.observed.note_visibility(action.step, true);
-            self.observed.has_seen_absence = true;
-            self.observed.has_seen_empty_reply |=
-                Empty::of(&self.check.request, reply) == Some(Empty::Nothing);
-            self.item_view.is_deleted = true;
-            self.item_view.was_deletion_observed = true;
+    /// Keeps the evidence if the latest step is meant to write, and the check does not hold in `reply`.
+    fn note_failure(&mut self, item: &Item<'_>, reply: &Exchange, after: &Row) {
+        let (check, load, last) = (self.check, item.load(), item.versions.len() - 1);
+        let Version {
+            step,
+            effect,
+            session,
+            ..
+        } = &item.versions[last];
+        let is_write = *effect == Some(Effect::Write);
+        if after.holds() || !(is_write || (effect.is_none() && load.sets_compared_variable(*step))) {
             return;
         }
 
-        if is_write && item.actions.len() > 1 {
-            let operands = |reply: &Exchange| operands(self.check, reply);
-            let is_same = self.item_view.state == Some(state)
-                && self.item_view.reply.as_ref().and_then(operands) == operands(reply);
-            self.observed.note_visibility(action.step, !is_same);
+        // An id has the number too, but as a part of a name.
+        let number = item.position.n.to_string();
+        let mut beside_ids = (session.variables.iter()).flat_map(|value| value.text().split(&session.id));
+        let has_number =
+            load.sends_numbers || check.uses_number || beside_ids.any(|text| text.contains(&number));
+        if has_number && after.found.is_miss() {
+            self.missed_with_number.insert(*step);
         }
-        self.item_view.misses.push(Miss {
-            steps: item.steps(),
-            state,
-            before: if is_write { None } else { self.item_view.state },
-        });
-    }
 
-    /// Keeps what tells the deleted item from the unfinished one.
-    fn note_mismatch(&mut self, item: &Item<'_>, mismatch: Mismatch) {
-        if self.item_view.was_deletion_observed {
-            self.observed.deletions.push(Deletion {
-                steps: item.steps(),
-                deleted: mismatch,
-                unfinished: self.item_view.unfinished.clone(),
-            });
-        } else if !self.item_view.is_deleted {
-            self.observed.unfinished.push(mismatch.clone());
-            self.item_view.unfinished.push(mismatch);
-        }
-    }
-
-    /// The check holds, so the states in which it did not were steps on the way.
-    fn confirm_earlier_steps(&mut self, item: &Item<'_>, reply: &Exchange) {
-        self.has_held = true;
-        self.observed.holds_without_redirect |= reply.response.iter().all(|reply| reply.trail().is_empty());
-        self.confirmed_steps.extend(item.steps());
-        for miss in std::mem::take(&mut self.item_view.misses) {
-            if let ([first], Found::Gone, None) = (&miss.steps[..], miss.state, miss.before) {
-                self.observed
-                    .note_visibility(*first, other_items::shows_first_write(item));
-            }
-            self.observed.note_state(&miss.steps, miss.state);
-        }
-        // The check detects a step if the reply passes with the values after that step, but not with those before it.
-        for pair in item.actions.windows(2) {
-            let [before, after] = [&pair[0], &pair[1]].map(|action| self.judge(item, reply, &action.values));
-            if before.is_miss() && after == Found::Kept {
-                self.observed.note_visibility(pair[1].step, true);
-            }
-        }
-    }
-
-    fn describe(&self, item: &Item<'_>, action: &Action, reply: &Exchange) -> String {
-        let (check, load) = (self.check, item.load());
-        let values = item.values_for_read();
-        let values = values.values(&load.rows);
+        let session = item.values_for_read(last);
+        let values = session.values(&load.rows);
         let secrets = match &load.scenario {
             Some(scenario) => scenario.secrets(&values),
             None => load.credentials(values.row),
         };
-        tally_secrets::with_issued(secrets, || {
-            let (_, why) = outcome::found(
-                item.reader.loads,
-                check,
-                reply,
-                &values,
-                self.item_view.unwritten_reply,
-            );
-            let cause = format!(
-                "the check `{}` never held before the load `{}` began: after {}, the read was {} -> {} ({why}){}",
-                check.name,
-                load.name,
-                action.evidence,
-                check.request.transcript(&values),
-                describe(reply, &check.request),
-                missing_field_hint(check, reply)
-            );
-            tally_secrets::mask(&cause).into_owned()
-        })
+        if is_write {
+            let mut doubt = tally_secrets::with_issued(secrets, || {
+                // The reason is truncated as it is made, so it is made again with the credentials masked.
+                let row = self
+                    .claims(item, &item.versions)
+                    .row(last, reply, self.view.missing);
+                let when = format!(
+                    "before the load `{}` began: after {}, the read was",
+                    load.name, item.evidence
+                );
+                never_held(check, &when, &values, reply, &format!(" ({})", row.why))
+            });
+            if after.is_foreign {
+                MARK_REMEDY.clone_into(&mut doubt.remedy);
+            }
+            self.failures.insert(*step, (doubt, self.view.has_held));
+        }
+    }
+
+    /// Enters what the latest step did, given the replies before it.
+    fn note_step(&mut self, item: &Item<'_>, claims: &Claims<'_>, old_replies: &BTreeMap<usize, Exchange>) {
+        let (load, last) = (item.load(), claims.versions.len() - 1);
+        let Version { step, effect, .. } = claims.versions[last];
+        // A claim is read where its item is.
+        let rows = |version: usize| {
+            let place_before = |end: usize| {
+                claims
+                    .of_item(version)
+                    .rfind(|other| *other < end)
+                    .map(|other| claims.places[other])
+            };
+            let old_reply = old_replies.get(&place_before(last).unwrap_or(last));
+            let reply = place_before(last + 1).and_then(|place| self.view.replies.get(&place));
+            reply.map(|reply| {
+                (
+                    self.row(claims, version, old_reply),
+                    self.row(claims, version, Some(reply)),
+                )
+            })
+        };
+        let Some((mut before, after)) = rows(last) else {
+            return;
+        };
+        let earlier: Vec<_> = (0..last)
+            .filter_map(|version| Some((version, rows(version)?)))
+            .collect();
+        let is_new_place = claims.places[last] == last;
+        if last == 0 && effect == Some(Effect::Write) {
+            // What passed before the first write is for the negative control, and the reads of the planned keys, to judge.
+            before = Row::ABSENT;
+        } else if effect == Some(Effect::Delete) && !before.is_shown && !after.is_shown {
+            return;
+        }
+        let mut flips = flips(&before, &after, effect.is_some());
+        if is_new_place && claims.items[last] != last && after.is_shown {
+            flips.retain(|fact, _| !matches!(fact, Fact::Mark(_)));
+            flips.insert(Fact::Shown, true);
+        }
+
+        let is_revived = |(version, (_, after)): &(usize, (Row, Row))| {
+            after.is_shown && self.view.removed.contains(&claims.items[*version])
+        };
+        let problem = if load.lacks_key(step) && earlier.iter().any(is_revived) {
+            Some((
+                "may create an item that gets the id of a deleted one, and has its values",
+                "give each item values of its own, as with `{{ uuid }}`",
+            ))
+        } else if effect.is_none() && is_new_place && after.is_shown && !flips.is_empty() {
+            Some((
+                "writes an item that is not read back",
+                "give it `effect = \"write\"`",
+            ))
+        } else if effect.is_none() && before.is_shown && after.is_foreign {
+            Some(("replaces every value by which the item is known", MARK_REMEDY))
+        } else {
+            None
+        };
+        if let Some((what, remedy)) = problem {
+            let cause = format!("the step `{}.{}` {what}", load.name, load.step_name(step));
+            if self.table.unclear_steps.insert(step) {
+                self.table.doubts.push(Doubt::new(cause, remedy));
+            }
+            self.view.is_blind = true;
+            return;
+        }
+
+        let entry = self.table.entry(step);
+        for (version, (before, after)) in &earlier {
+            let is_same_item = claims.items[*version] == claims.items[last];
+            for fact in after.facts_with(before).filter(|_| after.found != Found::Unknown) {
+                let value = before.has(fact);
+                let encounter = Encounter {
+                    is_same_item,
+                    fact,
+                    value,
+                };
+                let by_step = entry.undoes.entry(encounter).or_default();
+                *by_step.entry(claims.versions[*version].step).or_default() |= after.has(fact) != value;
+                if is_same_item
+                    && value
+                    && after.has(fact)
+                    && flips.get(&fact) == Some(&true)
+                    && !is_new_place
+                {
+                    entry.accumulates.insert(fact);
+                }
+            }
+        }
+        self.note_own_claim(claims, &after, flips);
+        if after.holds() {
+            self.confirm(item, claims, &earlier, &after);
+        }
+    }
+
+    /// Enters the `flips` of the latest step, whose row is now `after`.
+    fn note_own_claim(&mut self, claims: &Claims<'_>, after: &Row, flips: Flips) {
+        let last = claims.versions.len() - 1;
+        let Version { step, effect, .. } = claims.versions[last];
+        let (view, own_item) = (&mut self.view, claims.items[last]);
+        let change = if flips.is_empty() {
+            after.is_shown.then_some(Change::Unchanged)
+        } else if flips.values().all(|value| !value) && effect != Some(Effect::Write) {
+            view.removed.insert(own_item);
+            self.table.has_seen_absence = true;
+            Some(Change::Delete)
+        } else if view.removed.remove(&own_item) || own_item == last || !view.has_held {
+            Some(Change::Write)
+        } else {
+            Some(Change::Update)
+        };
+
+        let entry = self.table.entry(step);
+        entry.change = entry.change.max(change);
+        entry
+            .true_after
+            .extend(after.facts_with(after).filter(|fact| after.has(*fact)));
+        let values: BTreeSet<_> = after
+            .clauses
+            .iter()
+            .map(|clause| clause.operands.clone())
+            .enumerate()
+            .collect();
+        let earlier_values = view.values.entry(own_item).or_default();
+        entry.earlier_values.extend(earlier_values.iter().cloned());
+        entry.earlier_values.retain(|value| !values.contains(value));
+        earlier_values.extend(values);
+        if !flips.is_empty() {
+            entry.flips.entry(view.path.clone()).or_default().extend(flips);
+        }
+        if effect.is_some() || change != Some(Change::Unchanged) {
+            view.path.insert(step);
+        }
+    }
+
+    /// The check holds, so the states of this item in which it did not were steps on the way.
+    fn confirm(&mut self, item: &Item<'_>, claims: &Claims<'_>, earlier: &[(usize, (Row, Row))], own: &Row) {
+        let last = claims.versions.len() - 1;
+        let Some(reply) = self.view.replies.get(&claims.places[last]) else {
+            return;
+        };
+        (self.has_held, self.view.has_held) = (true, true);
+        self.table.holds_without_redirect |= reply.response.iter().all(|reply| reply.trail().is_empty());
+        self.table.has_seen_content |= Empty::of(&self.check.request, reply).is_none();
+        self.confirmed_steps
+            .extend(claims.of_item(last).map(|version| claims.versions[version].step));
+
+        // A write that nothing showed at first is seen now, if the check compares a value that no later write sent.
+        let Some(scenario) = &item.load().scenario else {
+            return;
+        };
+        let compared_in = |version: usize| &scenario.steps[claims.versions[version].step].compared_in_request;
+        for (version, (before, _)) in earlier {
+            let later_writes = || {
+                let later = claims.of_item(last).filter(|later| later > version);
+                later.filter(|later| claims.versions[*later].effect == Some(Effect::Write))
+            };
+            let is_sent_again = |name| later_writes().any(|later| compared_in(later).contains(name));
+            let is_own_value_shown =
+                later_writes().next().is_none() || !compared_in(*version).iter().all(is_sent_again);
+            let was_hidden = !before.is_shown && own.is_shown && claims.items[*version] == claims.items[last];
+            if was_hidden && is_own_value_shown && claims.entry(*version).is_some() {
+                self.table.entry(claims.versions[*version].step).is_revealed = true;
+            }
+        }
     }
 }

@@ -8,6 +8,7 @@ mod case;
 mod equivalence;
 mod ids;
 mod second_items;
+mod shapes;
 mod shop;
 
 use std::ops::Range;
@@ -19,7 +20,7 @@ use tally_checkers::{CheckReport, Options, Registry, Safety};
 use tally_config::{Plan, Url};
 use tally_history::{Contract, Effect, FaultRecord, TrialReader, TrialWriter, Validity};
 use tally_load::{
-    BoundLoads, Pace, Reader, Recorder, RequestPosition, Transport as _, complete, contract, iterate,
+    BoundLoads, Pace, Reader, Recorder, RequestPosition, Transport, complete, contract, iterate,
 };
 use tally_output::Exit;
 use tally_trial::SharedWriter;
@@ -58,13 +59,8 @@ fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Record
     }
 }
 
-/// The fault of the case. What empties an item is a fault of the disk.
-fn fault(case: &Case, at: u64) -> FaultRecord {
-    let kind = if case.defect == Some(Defect::Empties) {
-        "power-loss"
-    } else {
-        "kill"
-    };
+/// The crash of a case, as a fault of this `kind`.
+fn fault(kind: &str, at: u64) -> FaultRecord {
     let seen = |at| {
         let evidence = "simulated".to_owned();
         Some(Effect { at, evidence })
@@ -83,15 +79,19 @@ struct Truth {
     undone_changes: u64,
 }
 
-/// Runs a case through the code of a real trial. Returns what the checkers make of its files.
-fn run(case: &Case) -> (CheckReport, Truth) {
+/// Runs the experiment in `text` through the code of a real trial with this `tag`, and returns what the checkers make of its files.
+/// `drive` gets a reader without faults, and sends all requests.
+fn record(
+    (text, tag): (&str, &str),
+    transport: &dyn Transport,
+    drive: impl FnOnce(Reader<'_>, &Plan, &SharedWriter),
+) -> CheckReport {
     let format = tally_faults::format();
-    let text = case.text();
-    let experiment = tally_config::parse(&text, format).unwrap_or_else(|error| panic!("{text}\n{error:?}"));
+    let experiment = tally_config::parse(text, format).unwrap_or_else(|error| panic!("{text}\n{error:?}"));
     let service = experiment.service().unwrap();
     let plan = Plan::expand(&experiment, format);
     let url = Url::parse("localhost").unwrap();
-    let loads = BoundLoads::at(&experiment, service, &plan, &url, "case-1").unwrap();
+    let loads = BoundLoads::at(&experiment, service, &plan, &url, tag).unwrap();
 
     // A trial syncs its files several times.
     let directory = tempfile::tempdir_in("/dev/shm")
@@ -104,18 +104,36 @@ fn run(case: &Case) -> (CheckReport, Truth) {
     };
     writer.write(|writer| writer.contract(&contract));
 
-    let shop = Shop::new(case);
     let recorder = Recorder::new(writer.clone());
     let reader = Reader {
         loads: &loads,
         recorder: &recorder,
         faults: &[],
-        transport: &shop,
+        transport,
         cx: &tally_core::Silent(|| 0, || false),
     };
-    if !case.is_rehearsed || reader.rehearse(plan.phases.drain).unwrap().is_none() {
-        send_load(case, &shop, &loads, &recorder);
-        let faults = &[fault(case, shop.crash_time().unwrap())];
+    drive(reader, &plan, &writer);
+    writer.finish().unwrap();
+
+    static OPTIONS: LazyLock<Options> = LazyLock::new(Options::default);
+    let report = Registry::default().check(&TrialReader::at(directory.path()), &OPTIONS);
+    report.unwrap()
+}
+
+fn run(case: &Case) -> (CheckReport, Truth) {
+    let shop = Shop::new(case);
+    let report = record((&case.text(), "case-1"), &shop, |reader, plan, writer| {
+        if case.is_rehearsed && reader.rehearse(plan.phases.drain).unwrap().is_some() {
+            return;
+        }
+        send_load(case, &shop, reader.loads, reader.recorder);
+        // What empties an item is a fault of the disk.
+        let kind = if case.defect == Some(Defect::Empties) {
+            "power-loss"
+        } else {
+            "kill"
+        };
+        let faults = &[fault(kind, shop.crash_time().unwrap())];
         writer.write(|writer| writer.fault(&faults[0]));
         let reader = Reader { faults, ..reader };
         if case.reads_early {
@@ -134,18 +152,15 @@ fn run(case: &Case) -> (CheckReport, Truth) {
         }
         shop.set_under_load(false);
         reader.read_all(plan.default_deadline(), &|_, _| {}).unwrap();
-    }
-    writer.finish().unwrap();
+    });
 
-    static OPTIONS: LazyLock<Options> = LazyLock::new(Options::default);
-    let report = Registry::default().check(&TrialReader::at(directory.path()), &OPTIONS);
     let exit = match case.defect {
         _ if shop.is_harmed() => Exit::Unsafe,
         Some(Defect::FailsReads | Defect::FailsOldReads | Defect::FailsSomeReads) => Exit::Fail,
         _ => Exit::Pass,
     };
     let undone_changes = shop.undone_changes();
-    (report.unwrap(), Truth { exit, undone_changes })
+    (report, Truth { exit, undone_changes })
 }
 
 /// The verdict on the read-backs. The load's own outages have laws of their own.
@@ -196,7 +211,10 @@ impl Tally {
             Exit::Inconclusive => &mut self.undecided,
             Exit::Pass if truth.exit == Exit::Pass => return self.passed += 1,
             Exit::Pass => &mut self.acquitted,
-            _ if exit != truth.exit => &mut self.accused,
+            // An undone change may be found although the check could not be asked to see it.
+            _ if exit != truth.exit && (exit != Exit::Unsafe || truth.undone_changes == 0) => {
+                &mut self.accused
+            }
             _ if is_miscounted => &mut self.miscounted,
             _ => return self.caught += 1,
         };
@@ -360,7 +378,7 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
     }
 }
 
-/// Each pause ages the sessions, and so the read that stays undecided asks for another login.
+/// Each pause ages the sessions, and so each miss asks for another login.
 #[test]
 fn new_logins_do_not_keep_a_read_back_going_for_ever() {
     let case = Case {
@@ -372,15 +390,12 @@ fn new_logins_do_not_keep_a_read_back_going_for_ever() {
         ..plain()
     };
     let (report, _) = run(&case);
-    assert_eq!((verdict(&report), report.gaps.unread), (Exit::Unsafe, 1));
+    assert_eq!((verdict(&report), report.gaps.unread), (Exit::Unsafe, 0));
 }
 
 #[test]
 fn a_write_is_not_lost_for_the_values_of_a_step_that_is_always_ignored() {
-    for (defect, exit) in [
-        (None, Exit::Pass),
-        (Some(Defect::IgnoresUpdates), Exit::Inconclusive),
-    ] {
+    for defect in [None, Some(Defect::IgnoresUpdates)] {
         let case = Case {
             price: UNMARKED,
             checks_price: true,
@@ -388,18 +403,19 @@ fn a_write_is_not_lost_for_the_values_of_a_step_that_is_always_ignored() {
             defect,
             ..plain()
         };
-        assert_eq!(verdict(&run(&case).0), exit, "{case:?}");
+        assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
     }
 }
 
 #[test]
-fn an_item_that_returns_without_its_update_has_lost_that_even_if_no_check_sees_a_delete() {
+fn a_rename_that_was_not_rehearsed_is_no_loss() {
     let case = Case {
-        reads_early: false,
-        ..Case::draw(7_107_797)
+        is_rehearsed: false,
+        ..Case::draw(51)
     };
     let (report, truth) = run(&case);
-    assert_eq!([verdict(&report), truth.exit], [Exit::Unsafe; 2], "{case:?}");
+    assert!(case.rename.is_some() && truth.undone_changes == 0, "{case:?}");
+    assert_eq!(report.lost.count, 0);
 }
 
 #[test]

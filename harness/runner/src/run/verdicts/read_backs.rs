@@ -414,50 +414,23 @@ fn a_misspelt_field_accuses_nobody_and_passes_nobody() {
 }
 
 #[test]
-fn an_id_that_is_given_again_after_a_crash_proves_nothing() {
-    for (subject, exit) in [
-        (Subject::Durable, Exit::Pass),
-        (Subject::ReusesIds, Exit::Inconclusive),
+fn an_id_from_the_service_proves_nothing_without_a_mark() {
+    let steps = "steps = [{ effect = 'write', request = 'PUT /{{ id }}', capture.v = \"json('$.id')\" }]";
+    for subject in [
+        Subject::Durable,
+        Subject::ReusesIds,
+        Subject::Upserts,
+        Subject::Replaces,
     ] {
-        let text = Form::Captured
+        let text = Form::Status
             .text(subject, 20, 1_000, 1)
-            .replace("json('$.value') == n", "status == 200");
-        let store = Store::new(Form::Captured, subject, 1_000, 1);
-        assert_eq!(verdict(tally_faults::format(), &text, &store), exit);
-    }
-}
-
-#[test]
-fn an_id_that_is_given_again_without_a_fault_proves_nothing_unless_the_writes_are_upserts() {
-    let directory = tempfile::tempdir().unwrap();
-    let keys = directory.path().join("keys.csv");
-    std::fs::write(&keys, "key\n1\n2\n3\n").unwrap();
-    let data = format!("data = '{}'\n", keys.display());
-
-    for (data, path, of_upserts) in [
-        ("", "/{{ id }}", Exit::Pass),
-        ("", "/case-1", Exit::Pass),
-        (&data, "/case-{{ row.key }}?note={{ n }}", Exit::Pass),
-        // Nothing in the experiment says that these writes are meant to replace each other.
-        ("", "/case-1?note={{ n }}", Exit::Inconclusive),
-    ] {
-        let steps = format!(
-            "{data}steps = [{{ effect = 'write', request = 'PUT {path}', capture.v = \"json('$.id')\" }}]"
+            .replace("request = 'PUT /{{ id }}'", steps)
+            .replace("GET /{{ id }}", "GET /case-{{ v }}");
+        let store = Store::new(Form::Scenario, subject, 1_000, 1);
+        assert_eq!(
+            verdict(tally_faults::format(), &text, &store),
+            Exit::Inconclusive,
+            "{subject:?}"
         );
-        for (subject, exit) in [
-            (Subject::Upserts, of_upserts),
-            (Subject::Replaces, Exit::Inconclusive),
-        ] {
-            let text = Form::Captured
-                .text(subject, 20, 1_000, 1)
-                .replace("json('$.value') == n", "status == 200")
-                .replace(CAPTURING_WRITE, &steps);
-            let store = Store::new(Form::Captured, subject, 1_000, 1);
-            assert_eq!(
-                verdict(tally_faults::format(), &text, &store),
-                exit,
-                "{subject:?}\n{text}"
-            );
-        }
     }
 }

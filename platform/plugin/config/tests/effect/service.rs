@@ -179,7 +179,6 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("check.count", "$.items", "$.orders"),
     ("check.within", "within = \"3s\"", "within = \"4s\""),
     ("check.atomic", "read_your_writes = true", "read_your_writes = true\natomic = true"),
-    ("check.trusted", "read_your_writes = true", "read_your_writes = true\ntrusted = true"),
     ("check.read_your_writes", "read_your_writes = true", "read_your_writes = false"),
     ("fault.program", "program = \"store\"", "program = \"service\""),
     ("fault.every", "for = \"2s\"", "for = \"2s\"\nevery = \"7s\""),

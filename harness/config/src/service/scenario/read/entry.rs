@@ -289,6 +289,8 @@ impl Builder<'_> {
         }
 
         let is_inside_loop_or_parallel = self.inherited.is_looped_or_parallel;
+        let is_inside_parallel = self.inherited.is_parallel;
+        self.inherited.is_parallel |= keys.parallel;
         // `block.until` is read only after the body, whose captures it may use.
         let is_loop = block.is_loop() || entry.has("until");
         self.inherited.is_looped_or_parallel |= is_loop || keys.parallel;
@@ -331,6 +333,7 @@ impl Builder<'_> {
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];
         }
         self.inherited.is_looped_or_parallel = is_inside_loop_or_parallel;
+        self.inherited.is_parallel = is_inside_parallel;
 
         block.until = self.read_condition(keys.until.as_ref(), entry);
         // These loops may make no pass at all, so nothing that the body does is certain.

@@ -187,7 +187,7 @@ pub(super) struct Case {
     pub(super) defect: Option<Defect>,
 }
 
-fn pick<T: Copy>(random: &mut ChaCha8Rng, all: &[T]) -> T {
+pub(super) fn pick<T: Copy>(random: &mut ChaCha8Rng, all: &[T]) -> T {
     all[random.random_range(0..all.len())]
 }
 

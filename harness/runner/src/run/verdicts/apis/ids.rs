@@ -34,45 +34,37 @@ fn draw(seed: u64, read: Read) -> Case {
     }
 }
 
+/// The first compares the item's name. The second does not, but the name comes back in the reply.
+const READS: [Read; 2] = [Read::ById, Read::StatusOnly];
+
 #[test]
 fn generated_apis_are_not_accused_for_giving_a_freed_id_to_an_unanswered_request() {
-    let mut undecided = 0;
     for seed in seeds(0..20) {
-        let judge = |read| {
+        for read in READS {
             let case = Case {
                 reuses_ids: true,
                 ..draw(seed, read)
             };
-            verdict(&run(&case).0)
-        };
-        assert_eq!(judge(Read::ById), Exit::Pass, "seed {seed}");
-        let by_status = judge(Read::StatusOnly);
-        assert!(
-            [Exit::Pass, Exit::Inconclusive].contains(&by_status),
-            "seed {seed}"
-        );
-        undecided += usize::from(by_status == Exit::Inconclusive);
+            assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
+        }
     }
-    assert!(undecided > 0, "no unanswered request got a freed id");
 }
 
 #[test]
-fn generated_apis_have_lost_the_deletes_that_an_unanswered_request_cannot_explain() {
+fn generated_apis_have_lost_every_delete_whose_item_is_back() {
     for seed in seeds(0..20) {
-        for (read, explained) in [(Read::ById, 0), (Read::StatusOnly, 1)] {
+        for read in READS {
             let case = Case {
                 pay: None,
                 defect: Some(Defect::Resurrects),
                 ..draw(seed, read)
             };
             let (report, truth) = run(&case);
-            let exit = match truth.undone_changes {
-                0 => Exit::Pass,
-                undone if undone <= explained => Exit::Inconclusive,
-                _ => Exit::Unsafe,
-            };
-            let lost = truth.undone_changes.saturating_sub(explained);
-            assert_eq!((verdict(&report), report.lost.count), (exit, lost), "{case:?}");
+            assert_eq!(
+                (verdict(&report), report.lost.count),
+                (truth.exit, truth.undone_changes),
+                "{case:?}"
+            );
         }
     }
 }
@@ -81,7 +73,7 @@ fn generated_apis_have_lost_the_deletes_that_an_unanswered_request_cannot_explai
 fn an_api_that_gives_the_id_of_a_dropped_item_to_the_next_never_passes() {
     for every in [1, 3, 7] {
         for prefers_steps in [false, true] {
-            for (read, exit) in [(Read::ById, Exit::Unsafe), (Read::StatusOnly, Exit::Inconclusive)] {
+            for read in READS {
                 let case = Case {
                     has_server_ids: true,
                     read,
@@ -89,7 +81,10 @@ fn an_api_that_gives_the_id_of_a_dropped_item_to_the_next_never_passes() {
                     defect: Some(Defect::Replaces(every)),
                     ..plain()
                 };
-                assert_eq!(verdict(&run(&case).0), exit, "{case:?}");
+                // Unless the check compares the name, a service that does so for any new item may mean to.
+                let exit = verdict(&run(&case).0);
+                let may_be_upsert = read == Read::StatusOnly && exit == Exit::Inconclusive;
+                assert!(exit == Exit::Unsafe || may_be_upsert, "{exit:?} for {case:?}");
             }
         }
     }
@@ -106,68 +101,37 @@ fn draw_with_rival(seed: u64, read: Read, rival: Rival) -> Case {
 
 #[test]
 fn generated_apis_are_not_accused_for_giving_a_freed_id_to_a_rival() {
-    let mut undecided = 0;
     for seed in seeds(0..10) {
         for rival in [Rival::Unchecked, Rival::Checked, Rival::Step] {
-            let judge = |read| {
+            for read in READS {
                 let case = Case {
                     pay: None,
                     ..draw_with_rival(seed, read, rival)
                 };
-                verdict(&run(&case).0)
-            };
-            assert_eq!(judge(Read::ById), Exit::Pass, "seed {seed}, {rival:?}");
-            let by_status = judge(Read::StatusOnly);
-            assert!(
-                [Exit::Pass, Exit::Inconclusive].contains(&by_status),
-                "seed {seed}, {rival:?}"
-            );
-            undecided += usize::from(rival == Rival::Checked && by_status == Exit::Inconclusive);
+                assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
+            }
         }
     }
-    assert!(undecided > 0, "no rival got a freed id");
 }
 
 #[test]
 fn generated_apis_never_pass_by_giving_a_lost_id_to_a_rival() {
     for seed in seeds(0..10) {
         for rival in [Rival::Unchecked, Rival::Checked, Rival::Step] {
-            let judge = |read, defect| {
+            for read in READS {
                 let case = Case {
                     price: None,
                     checks_price: false,
                     pay: None,
                     delete: None,
-                    defect,
+                    defect: Some(Defect::LosesLatest(1)),
                     // Just after a creation of the load, so that the rival loses nothing.
                     crash: (8, 1),
                     ..draw_with_rival(seed, read, rival)
                 };
                 let (report, truth) = run(&case);
-                (verdict(&report), truth.exit)
-            };
-            let loss = Some(Defect::LosesLatest(1));
-            assert_eq!(
-                judge(Read::ById, loss),
-                (Exit::Unsafe, Exit::Unsafe),
-                "seed {seed}, {rival:?}"
-            );
-            assert_eq!(
-                judge(Read::StatusOnly, loss),
-                (Exit::Inconclusive, Exit::Unsafe),
-                "seed {seed}, {rival:?}"
-            );
-
-            // Ids that are known not to repeat leave no doubt.
-            let without_loss = match rival {
-                Rival::Checked => Exit::Pass,
-                _ => Exit::Inconclusive,
-            };
-            assert_eq!(
-                judge(Read::StatusOnly, None).0,
-                without_loss,
-                "seed {seed}, {rival:?}"
-            );
+                assert_eq!([verdict(&report), truth.exit], [Exit::Unsafe; 2], "{case:?}");
+            }
         }
     }
 }
@@ -198,7 +162,8 @@ fn generated_apis_are_not_accused_for_giving_a_freed_id_to_a_step_that_sends_the
 fn generated_apis_never_pass_by_hiding_a_loss_behind_a_step_that_sends_the_same_name() {
     let mut losses = 0;
     for seed in seeds(0..10) {
-        for rival in LOOK_ALIKE_STEPS {
+        // The first takes the ids of other iterations' deleted items, which then have no key to come back under.
+        for &rival in &LOOK_ALIKE_STEPS[1..] {
             let case = Case {
                 pay: None,
                 is_rehearsed: true,

@@ -1,4 +1,4 @@
-//! The laws on an iteration that writes a second item, of which the check reads only one.
+//! The laws on an iteration that writes a second item.
 
 use tally_output::Exit;
 
@@ -27,7 +27,7 @@ fn assert_inconclusive(case: &Case, cause: &str) {
 }
 
 #[test]
-fn an_iteration_that_creates_two_items_never_passes_on_the_last_alone() {
+fn both_items_of_an_iteration_are_read_back() {
     for (has_server_ids, is_rehearsed) in [(true, true), (true, false), (false, true)] {
         let case = Case {
             has_server_ids,
@@ -39,7 +39,7 @@ fn an_iteration_that_creates_two_items_never_passes_on_the_last_alone() {
             },
             ..two_items()
         };
-        assert_inconclusive(&case, "`shop.rival` creates a second item");
+        assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
 
         let broken = Case {
             defect: Some(Defect::LosesAll),
@@ -56,7 +56,7 @@ fn a_new_item_does_not_vouch_for_the_deletion_of_another() {
         defect: Some(Defect::Resurrects),
         ..two_items()
     };
-    assert_inconclusive(&case, "`shop.rival` creates a second item");
+    assert_eq!(verdict(&run(&case).0), Exit::Unsafe);
 }
 
 #[test]

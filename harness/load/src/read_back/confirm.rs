@@ -1,0 +1,268 @@
+//! Makes sure that a miss is a loss before it counts as one.
+//!
+//! A miss is *unproven* if the check itself may be the cause: it was never seen to pass after such steps, it reads only a
+//! page, or it has stopped working. So is that of a write which may have been refused. Such writes are read again after all others. If those leave the question open, Tally first
+//! rehearses once more. A miss that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
+
+use std::cell::Cell;
+
+use tally_clients::Exchange;
+use tally_history::{Doubt, Found, ReadBack};
+use tally_trial::TrialError;
+
+use super::doubts::{self, never_held};
+use super::evidence::{Evidence, Finding};
+use super::pending::Pending;
+use super::rehearsal::Encore;
+use super::{Pace, Pass, Reader, Subject, Writes, listing};
+use crate::empty_reply::Empty;
+use crate::outcome::{describe, looks_unwritten};
+use crate::requests::{Identity, ReadBackCheck};
+use crate::scenario::read_back as scenario;
+
+/// How many writes that were found are read again, to see whether a new item has pushed one out.
+const MAX_WRITES_READ_AGAIN: usize = 10_000;
+
+/// The most lines of the history that wait in memory for the read to be seen to work. Further writes are read again instead.
+const MAX_DEFERRED_LINES: usize = 1_000;
+
+/// What a miss proves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proof {
+    /// All that it says.
+    Full,
+    /// All that it says, once the read is seen to work. A second read would give the write more time than `within`.
+    Deferred,
+    /// Nothing, so the write is read again.
+    Lacking,
+}
+
+/// The misses of a pass that prove nothing yet.
+#[derive(Debug, Default)]
+pub(super) struct Unproven {
+    writes: Writes,
+    /// The lines of the [deferred](Proof::Deferred) misses, each with the index of its write.
+    pub(super) deferred: Vec<(u32, ReadBack)>,
+    /// Why the first of these misses proves nothing.
+    doubt: Option<Doubt>,
+    /// One of them can be proven only by a second rehearsal.
+    needs_encore: bool,
+    /// One of them shows another item under the key of its write.
+    has_foreign_item: bool,
+    /// A write passed by its absence from a listing that may have reached its page size.
+    passed_by_absence: bool,
+    /// The check has held in this pass, so the read works.
+    has_held: bool,
+    /// What the second rehearsal showed, once it has run.
+    encore: Option<Encore>,
+    /// Its items took the place of earlier ones, so the writes of this load are meant to replace each other.
+    are_upserts: bool,
+}
+
+fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
+    Doubt::new(
+        format!(
+            "the check `{}` misses items in a listing that was not seen to grow further, and so may be only one page",
+            check.name
+        ),
+        "read each item by its own name, as in `GET /orders/{{ id }}`, or filter the listing by it",
+    )
+}
+
+fn upsert_doubt(check: &ReadBackCheck) -> Doubt {
+    Doubt::new(
+        format!(
+            "the check `{}` finds other values under the ids of some writes, and a new write takes the id of an old one even without a fault",
+            check.name
+        ),
+        "give each write an item of its own; if it has one, compare a value that only it sent, as in `json('$.title') == title`",
+    )
+}
+
+fn refusal_doubt(check: &ReadBackCheck, [own, other]: &[String; 2]) -> Doubt {
+    let cause = format!(
+        "the check `{}` misses every write whose reply has the form `{{{own}}}`, which may be a refusal: other writes got `{{{other}}}`",
+        check.name
+    );
+    Doubt::new(
+        tally_secrets::mask(&cause).into_owned(),
+        "say how the service refuses a write with `error` in [target], as in `error = \"json('$.ok') == false\"`",
+    )
+}
+
+fn broken_read_doubt(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {
+    Doubt::new(
+        format!(
+            "the check `{}` misses writes ({}), but was not seen to work for a new item as it did before the load",
+            check.name,
+            describe(exchange, &check.request)
+        ),
+        "find out what responds in place of the service, such as a maintenance page, or why it no longer stores anything",
+    )
+}
+
+impl Reader<'_> {
+    /// What the read-back of `write` proves. A miss without full proof is kept for [`Self::settle_unproven`].
+    pub(super) fn set_aside_if_unproven(
+        &self,
+        pass: &Pass<'_>,
+        (subject, write): (&Subject<'_>, u32),
+        exchange: &Exchange,
+        (evidence, finding): (&Evidence<'_>, &Finding),
+    ) -> Proof {
+        let (check, row) = (pass.check, evidence.own_row());
+        let entries = listing::entry_count(self.loads, check, exchange);
+        let is_longest_listing = {
+            let mut table = check.observed();
+            table.longest_listing = table.longest_listing.max(entries);
+            entries > 0 && entries == table.longest_listing
+        };
+        let unproven = &mut *pass.unproven.borrow_mut();
+        unproven.has_held |= matches!(row.found, Found::Kept | Found::Doubled);
+        if !finding.found.is_miss() {
+            // An item that is rightly absent from this page may be on the next.
+            unproven.passed_by_absence |= finding.found == Found::Kept
+                && check.is_listing
+                && is_longest_listing
+                && !evidence.holds_for_any();
+            return Proof::Full;
+        }
+
+        let encore = unproven.encore;
+        let works = encore.and_then(|encore| encore.works);
+        let may_be_full = is_longest_listing
+            && finding.found != Found::Doubled
+            && !encore.is_some_and(|encore| encore.has_grown);
+        let is_foreign = row.is_foreign && check.identity == Identity::Assigned { compares_mark: false };
+        // "Not found" needs no further proof if the service no longer takes writes, or while the load runs.
+        let is_nothing = Empty::of(&check.request, exchange).is_some() || looks_unwritten(check, exchange);
+        let is_read_known = match works {
+            Some(works) => works || (unproven.has_held && !finding.is_return),
+            None if finding.is_return => encore.is_some(),
+            None => unproven.has_held || (is_nothing && (pass.is_early || encore.is_some())),
+        };
+        let is_unmarked = finding.is_return && doubts::lacks_mark(check);
+        let refusal = subject.load.reply_forms.possible_refusal(subject.request());
+        let mut proof = Proof::Lacking;
+        let doubt: &dyn Fn() -> Doubt = if !finding.is_proven {
+            &|| never_held_doubt(subject, exchange)
+        } else if let Some(forms) = &refusal {
+            &|| refusal_doubt(check, forms)
+        } else if is_unmarked {
+            &|| doubts::no_mark(check)
+        } else if may_be_full {
+            &|| full_page_doubt(check)
+        } else if is_foreign && (encore.is_none() || unproven.are_upserts) {
+            &|| upsert_doubt(check)
+        } else if !is_read_known {
+            if is_nothing
+                && !finding.is_return
+                && encore.is_none()
+                && unproven.deferred.len() < MAX_DEFERRED_LINES
+            {
+                proof = Proof::Deferred;
+            }
+            &|| broken_read_doubt(check, exchange)
+        } else {
+            return Proof::Full;
+        };
+
+        unproven.writes.insert(write);
+        unproven.needs_encore |= may_be_full || is_foreign || finding.is_return;
+        unproven.has_foreign_item |= is_foreign;
+        unproven.doubt.get_or_insert_with(doubt);
+        proof
+    }
+
+    /// Reads the writes with such misses once more, now that all responses are known. Returns those that were found.
+    pub(super) fn settle_unproven(&self, pass: &mut Pass<'_>, found: &Writes) -> Result<Writes, TrialError> {
+        let mut first = pass.unproven.take();
+        let mut writes = std::mem::take(&mut first.writes);
+        writes.remove_all(found);
+        writes.remove_all(&pass.undecided_writes.borrow());
+
+        let is_needed =
+            first.passed_by_absence || (writes.count() > 0 && (first.needs_encore || !first.has_held));
+        let mut second = Unproven {
+            has_held: first.has_held,
+            encore: first.encore,
+            are_upserts: first.are_upserts,
+            ..Unproven::default()
+        };
+        let sample = writes.newest_first().chain(found.newest_first()).next();
+        if let Some(write) = sample.filter(|_| is_needed && first.encore.is_none()) {
+            let subject = self.subject(pass.check, write);
+            // A page, or an item that writes share, may belong to one user.
+            let needs_owner = pass.check.reads_many_items() || first.has_foreign_item;
+            let user = (needs_owner && subject.load.has_login()).then_some(subject.item.user);
+            second.encore = Some(self.rehearse_again(pass.load, pass.check_index, user, pass.timeout)?);
+            second.are_upserts = first.has_foreign_item && self.is_any_pushed_out(pass, found)?;
+        }
+        let may_be_full = first.passed_by_absence && !second.encore.is_some_and(|encore| encore.has_grown);
+        if first.has_held || second.encore.is_some_and(|encore| encore.works != Some(false)) {
+            writes.remove_all(&self.record_deferred(first.deferred));
+        }
+        *pass.unproven.get_mut() = second;
+
+        if is_needed || writes.count() > 0 {
+            scenario::age_sessions(self.loads);
+        }
+        let found = self.run_on_nodes(pass, &writes)?;
+        let last = pass.unproven.get_mut();
+        last.writes = Writes::default();
+        self.note_doubt(
+            last.doubt
+                .take()
+                .or_else(|| may_be_full.then(|| full_page_doubt(pass.check))),
+        );
+        Ok(found)
+    }
+
+    /// Adds the `deferred` lines to the history, and returns their writes.
+    pub(super) fn record_deferred(&self, deferred: Vec<(u32, ReadBack)>) -> Writes {
+        let mut writes = Writes::default();
+        for (write, line) in deferred {
+            writes.insert(write);
+            self.recorder.writer.write(|writer| writer.read_back(line));
+        }
+        writes
+    }
+
+    /// Whether another item has the key of one of the writes that were `found` a moment ago.
+    fn is_any_pushed_out(&self, pass: &Pass<'_>, found: &Writes) -> Result<bool, TrialError> {
+        let (loads, recorder, check) = (self.loads, self.recorder, pass.check);
+        let writes: Vec<u32> = found.newest_first().take(MAX_WRITES_READ_AGAIN).collect();
+        let is_pushed_out = Cell::new(false);
+        if !writes.is_empty() {
+            self.transport.send(
+                writes.len(),
+                &|index, bytes| {
+                    let pending = Pending {
+                        write: writes[index],
+                        ..Pending::default()
+                    };
+                    pending.with_values(loads, recorder, check, |values| {
+                        check.request.write(values, bytes)
+                    });
+                },
+                Pace::ALONE,
+                &mut |exchange| {
+                    let subject = self.subject(check, writes[exchange.sent.n as usize]);
+                    let evidence = Evidence::new(&subject, exchange, None);
+                    if evidence.own_row().is_foreign && evidence.judge().found.is_miss() {
+                        is_pushed_out.set(true);
+                    }
+                },
+                &|| is_pushed_out.get() || self.cx.is_cancelled(),
+            )?;
+        }
+        Ok(is_pushed_out.get())
+    }
+}
+
+fn never_held_doubt(subject: &Subject<'_>, exchange: &Exchange) -> Doubt {
+    let (check, load) = (subject.check, subject.load);
+    let request = load.line(subject.item.versions[subject.item.latest].step);
+    let when = format!("after `{request}` of the load `{}`: the read was", load.name);
+    subject.with_values(|values| never_held(check, &when, values, exchange, ""))
+}

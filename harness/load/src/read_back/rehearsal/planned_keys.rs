@@ -1,0 +1,115 @@
+//! Reads the keys that a load is going to write, if every run uses the same ones and no mark tells their items apart. An item
+//! that passes the check already would pass it again after the service has dropped the write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tally_history::{Doubt, Found};
+use tally_trial::TrialError;
+
+use super::Rehearsal;
+use super::item::Item;
+use crate::empty_reply::Empty;
+use crate::outcome;
+use crate::read_back::Pace;
+use crate::read_back::control::demands_absence;
+use crate::requests::{Identity, RequestPosition, Session};
+use crate::scenario::Steps;
+use crate::scenario::walk::{Place, Walk};
+
+/// The most keys that are read. They are spread evenly over a larger plan.
+const MAX_KEYS: u64 = 10_000;
+/// How many numbers are read for a load whose length depends on the service.
+const UNPLANNED_KEYS: u64 = 100;
+
+impl Rehearsal<'_> {
+    /// Notes a doubt in the table of each check that already holds for a planned key. Only the checks are tried whose keys have a
+    /// number, or those whose keys have none, as `has_number` says.
+    pub(super) fn read_planned_keys(&mut self, has_number: bool) -> Result<(), TrialError> {
+        let (reader, load) = (self.reader, self.load);
+        for index in 0..self.witnesses.len() {
+            let (check, table) = (self.witnesses[index].check, &self.witnesses[index].table);
+            let is_marked = has_number && table.returns_marks == Some(true);
+            if check.identity != (Identity::Planned { has_number })
+                || is_marked
+                || check.is_same_for_all_writes
+            {
+                continue;
+            }
+
+            let keys = self.planned_keys(index, has_number);
+            let wants_absence = |(_, session): &(_, Session)| {
+                table.fails_for_old_item || demands_absence(load, check, &session.values(&load.rows))
+            };
+            if keys.first().is_none_or(wants_absence) {
+                continue;
+            }
+            let old_item = std::cell::Cell::new(None);
+            reader.transport.send(
+                keys.len(),
+                &|index, bytes| check.request.write(&keys[index].1.values(&load.rows), bytes),
+                Pace::ALONE,
+                &mut |reply| {
+                    let (position, session) = &keys[reply.sent.n as usize];
+                    reader.record_read(check, *position, reply);
+                    let (found, _) =
+                        outcome::found(reader.loads, check, reply, &session.values(&load.rows), None);
+                    if found == Found::Kept && Empty::of(&check.request, reply).is_none() {
+                        old_item.set(old_item.get().or(Some(position.n)));
+                    }
+                },
+                &|| old_item.get().is_some() || reader.cx.is_cancelled(),
+            )?;
+
+            self.witnesses[index].table.doubts.extend(old_item.get().map(|n| {
+                Doubt::new(
+                    format!(
+                        "the check `{}` held for iteration {n} of the load `{}` before anything was written, so it may find the data of an earlier run",
+                        check.name, load.name
+                    ),
+                    "name each item by `{{ id }}`, or write and compare that; or start with an empty service",
+                )
+            }));
+        }
+        Ok(())
+    }
+
+    /// The values of the planned iterations, as far as they name an item for the check with this index.
+    fn planned_keys(&self, check: usize, has_number: bool) -> Vec<(RequestPosition, Session)> {
+        let (reader, load) = (self.reader, self.load);
+        let count = match load.planned_iterations {
+            0 if has_number => UNPLANNED_KEYS,
+            0 => load.rows.count() as u64,
+            // The loads of a trial share their numbers.
+            _ if has_number => reader
+                .loads
+                .loads
+                .iter()
+                .map(|load| load.planned_iterations)
+                .sum(),
+            planned => planned,
+        };
+        let mut rows = BTreeSet::new();
+        let ordinals = (0..count).step_by(count.div_ceil(MAX_KEYS).max(1) as usize);
+        let ordinals = ordinals.filter(|ordinal| has_number || rows.insert(load.rows.index(*ordinal)));
+        let keys = ordinals.filter_map(|ordinal| {
+            let position = RequestPosition {
+                load: self.load_index,
+                ordinal: ordinal as u32,
+                n: ordinal as u32,
+            };
+            let (step, session) = match Steps::of(reader.loads, self.load_index) {
+                None => (0, reader.loads.values(position, Session::of_request)),
+                Some(steps) => {
+                    let mut walk = Walk::of_iteration(steps, self.login.clone()?, position, BTreeMap::new());
+                    let Place::Step(step) = walk.next(reader.transport, reader.cx) else {
+                        return None;
+                    };
+                    (step, walk.session)
+                }
+            };
+            let item = Item::new(reader, position, None, self.timeout);
+            (self.witnesses[check].knows_key(&item, step, &session)).then_some((position, session))
+        });
+        keys.collect()
+    }
+}

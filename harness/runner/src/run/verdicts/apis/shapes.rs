@@ -1,0 +1,473 @@
+//! The laws on knowing an item by its mark: data of an earlier run, another client at work, loops, pages, reused ids, and refusals
+//! in the body of a 200.
+//!
+//! No verdict is wrong, and at most 2 % of the correct services whose items have a mark are undecided.
+
+use std::cell::RefCell;
+use std::ops::Range;
+use std::time::Duration;
+
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+use tally_checkers::CheckReport;
+use tally_clients::{Exchange, Failure, Response, SendError, Sent};
+use tally_load::{Pace, RequestPosition, Transport, WriteRequest, iterate};
+use tally_output::Exit;
+use tally_trial::TrialError;
+
+use super::case::pick;
+use super::shop::DOWNTIME;
+use super::{fault, record, seeds, verdict};
+
+const ITERATIONS: u32 = 14;
+const LATENCY: u64 = 20_000_000;
+
+/// What an iteration does after it has created a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Flow {
+    Nothing,
+    UpdatesAndDeletes,
+    /// Sends a colour with each title, which is often the one that the note has.
+    Recolours,
+    /// Adds lines to the note, in a loop.
+    Appends,
+    /// Creates further notes, in a loop.
+    CreatesMore,
+    DeletesAndCreates,
+}
+
+/// What names a note.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Key {
+    Uuid,
+    Number,
+    /// The service takes its highest id plus one, and so reuses ids.
+    Serial,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    Title,
+    Status,
+    /// The titles of this many notes, from the newest or the oldest on.
+    Page(usize, bool),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Defect {
+    /// The crash undoes this many changes.
+    RollsBack(usize),
+    /// It leaves only the last line of each note.
+    KeepsLastLine,
+    StoresNothing,
+    StoresNothingUnderLoad,
+}
+
+#[derive(Clone, Debug)]
+struct Shape {
+    seed: u64,
+    flow: Flow,
+    key: Key,
+    check: Check,
+    has_mark: bool,
+    has_earlier_run: bool,
+    has_other_client: bool,
+    /// Some new notes get `200 {"ok": false}`, and are not stored.
+    refuses: bool,
+    /// How many requests of the load come before the crash. The next one takes effect, but gets no response.
+    crash: u32,
+    defect: Option<Defect>,
+}
+
+impl Shape {
+    fn draw(seed: u64) -> Self {
+        use Flow::{Appends, CreatesMore, DeletesAndCreates, Nothing, Recolours, UpdatesAndDeletes};
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let flow = pick(
+            random,
+            &[
+                Nothing,
+                UpdatesAndDeletes,
+                Recolours,
+                Appends,
+                CreatesMore,
+                DeletesAndCreates,
+            ],
+        );
+        let key = match pick(random, &[Key::Uuid, Key::Number, Key::Serial, Key::Serial]) {
+            // An iteration has only one number.
+            Key::Number if matches!(flow, CreatesMore | DeletesAndCreates) => Key::Uuid,
+            key => key,
+        };
+        let page = Check::Page(pick(random, &[5, 9, 1_000]), random.random());
+        let check = pick(random, &[Check::Title, Check::Title, Check::Status, page]);
+        let rolls_back = Defect::RollsBack(random.random_range(1..12));
+        let others = [
+            Defect::KeepsLastLine,
+            Defect::StoresNothing,
+            Defect::StoresNothingUnderLoad,
+        ];
+        let defect = if random.random() {
+            rolls_back
+        } else {
+            pick(random, &others)
+        };
+        Self {
+            seed,
+            flow,
+            key,
+            check,
+            has_mark: matches!(check, Check::Page(..)) || random.random_bool(0.85),
+            has_earlier_run: random.random_bool(0.4),
+            has_other_client: random.random_bool(0.4),
+            refuses: flow == Nothing && key != Key::Serial && random.random_bool(0.3),
+            crash: random.random_range(8..ITERATIONS - 1),
+            defect: random.random_bool(0.5).then_some(defect),
+        }
+    }
+
+    fn text(&self) -> String {
+        let value = if self.has_mark { "{{ text(12) }}" } else { "plain" };
+        let write = |route: &str, keys: &str| {
+            let colour = if self.flow == Flow::Recolours {
+                "{{ choice('red', 'blue') }}"
+            } else {
+                "red"
+            };
+            format!(
+                "[[load.steps]]\neffect = 'write'\nset.title = '{value}'\nset.colour = \"{colour}\"\n\
+                 request = 'POST /{route}/{{{{ title }}}}/{{{{ colour }}}}'\n{keys}\n"
+            )
+        };
+        let create = |keys: &str| match self.key {
+            Key::Uuid => write("create/{{ key }}", &format!("set.key = '{{{{ uuid }}}}'\n{keys}")),
+            Key::Number => write("create/{{ key }}", "set.key = '{{ n }}'"),
+            Key::Serial => write("create/-", &format!("capture.key = \"json('$.id')\"\n{keys}")),
+        };
+        let delete = "[[load.steps]]\neffect = 'delete'\nchance = 0.4\nrequest = 'POST /delete/{{ key }}'\n";
+        let rest = match self.flow {
+            Flow::Nothing => String::new(),
+            Flow::UpdatesAndDeletes => write("update/{{ key }}", "chance = 0.6") + delete,
+            Flow::Recolours => write("update/{{ key }}", ""),
+            Flow::Appends => write("append/{{ key }}", "repeat = '1..3'"),
+            Flow::CreatesMore => create("repeat = '1..3'"),
+            Flow::DeletesAndCreates => delete.to_owned() + &create(""),
+        };
+        let (path, that) = match self.check {
+            Check::Title => (
+                "/note/{{ key }}",
+                "json('$.lines[*]') contains title && json('$.colour') == colour",
+            ),
+            Check::Status => ("/note/{{ key }}", "status == 200"),
+            Check::Page(..) => ("/list", "json('$[*]') contains title"),
+        };
+        format!(
+            "version = 1\nname = 'shape'\nseed = {}\nphases = {{ warmup = '0s', measure = '2s', drain = '1s' }}\n\
+             [target]\ncommand = ['notes', '{{{{ port }}}}']\n[[load]]\nname = 'notes'\nrate = '10/s'\n{}{rest}\
+             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET {path}'\nthat = \"{that}\"\n",
+            self.seed,
+            create("")
+        )
+    }
+
+    /// Whether a correct service should pass.
+    const fn is_clear(&self) -> bool {
+        self.has_mark && !self.refuses && !matches!(self.check, Check::Page(..1_000, _))
+    }
+}
+
+/// The lines and the colour of a note, if it exists.
+type Content = Option<(Vec<String>, String)>;
+
+#[derive(Debug)]
+struct Note {
+    key: String,
+    is_of_load: bool,
+    real: Content,
+    promised: Content,
+    /// What it may also be, after a request without a response.
+    possible: Option<Content>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    now: u64,
+    notes: Vec<Note>,
+    /// The index of the note of each change, and what it was before.
+    journal: Vec<(usize, Content)>,
+    /// How many requests the load has sent; none outside the load.
+    load_requests: Option<u32>,
+    crashed: Option<u64>,
+    defect: Option<Defect>,
+}
+
+impl State {
+    fn find(&self, key: &str) -> Option<usize> {
+        (self.notes.iter()).rposition(|note| note.key == key && note.real.is_some())
+    }
+
+    /// Adds a note without content, and returns its index.
+    fn add(&mut self, key: &str, is_of_load: bool) -> usize {
+        let live = self.notes.iter().filter(|note| note.real.is_some());
+        let highest = live.filter_map(|note| note.key.parse::<u64>().ok()).max();
+        self.notes.push(Note {
+            key: if key == "-" {
+                (highest.unwrap_or(0) + 1).to_string()
+            } else {
+                key.to_owned()
+            },
+            is_of_load,
+            real: None,
+            promised: None,
+            possible: None,
+        });
+        self.notes.len() - 1
+    }
+
+    fn store(&mut self, index: usize, content: Content) {
+        let before = std::mem::replace(&mut self.notes[index].real, content);
+        self.journal.push((index, before));
+    }
+
+    fn crash(&mut self) {
+        self.crashed = Some(self.now);
+        match self.defect {
+            Some(Defect::RollsBack(count)) => {
+                for (index, before) in self
+                    .journal
+                    .split_off(self.journal.len().saturating_sub(count))
+                    .into_iter()
+                    .rev()
+                {
+                    self.notes[index].real = before;
+                }
+            }
+            Some(Defect::KeepsLastLine) => {
+                for (lines, _) in self.notes.iter_mut().filter_map(|note| note.real.as_mut()) {
+                    lines.drain(..lines.len() - 1);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+struct Notes<'a> {
+    shape: &'a Shape,
+    state: RefCell<State>,
+}
+
+impl Notes<'_> {
+    fn serve(&self, n: u64, request: &[u8]) -> Exchange {
+        let state = &mut *self.state.borrow_mut();
+        let mut sent = Sent::scheduled(n, state.now);
+        (sent.sent_ns, sent.attempts) = (Some(state.now), 1);
+        state.now += LATENCY;
+        (sent.first_byte_ns, sent.last_byte_ns) = (state.now, state.now);
+        let is_victim = state.load_requests == Some(self.shape.crash);
+        state.load_requests = state.load_requests.map(|count| count + 1);
+        if self.shape.has_other_client && state.now.is_multiple_of(3 * LATENCY) {
+            let index = state.add(
+                if self.shape.key == Key::Serial {
+                    "-"
+                } else {
+                    "theirs"
+                },
+                false,
+            );
+            state.store(index, Some((vec!["theirs".to_owned()], "red".to_owned())));
+        }
+
+        let target = std::str::from_utf8(request).unwrap().split(' ').nth(1).unwrap();
+        let (status, body) = self.respond(state, &target.split('/').skip(1).collect::<Vec<_>>(), is_victim);
+        if is_victim {
+            state.crash();
+            state.now += DOWNTIME;
+            (sent.error, sent.failure) = (Some(SendError::Unknown), Some(Failure::Reset));
+            return Exchange { sent, response: None };
+        }
+        sent.status = status;
+        let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
+        Exchange { sent, response }
+    }
+
+    fn respond(&self, state: &mut State, path: &[&str], is_victim: bool) -> (u16, Value) {
+        let index = match (path, self.shape.check) {
+            (["list"], Check::Page(length, is_newest_first)) => {
+                let notes = state.notes.iter().filter_map(|note| note.real.as_ref());
+                let mut titles: Vec<_> = notes.flat_map(|(lines, _)| lines).collect();
+                if is_newest_first {
+                    titles.reverse();
+                }
+                titles.truncate(length);
+                return (200, json!(titles));
+            }
+            (["note", key], _) => {
+                return match state.find(key).and_then(|index| state.notes[index].real.as_ref()) {
+                    Some((lines, colour)) => (200, json!({ "lines": lines, "colour": colour })),
+                    None => (404, json!({})),
+                };
+            }
+            (["create", ..], _)
+                if self.shape.refuses && state.load_requests.is_some_and(|count| count % 4 == 1) =>
+            {
+                return (200, json!({ "ok": false }));
+            }
+            (["create", key, ..], _) => state.add(key, state.load_requests.is_some()),
+            _ => (state.notes.iter())
+                .rposition(|note| note.key == path[1] && note.promised.is_some())
+                .unwrap(),
+        };
+
+        let note = &mut state.notes[index];
+        let content = match path {
+            [route, _, title, colour] => {
+                let old = note
+                    .promised
+                    .iter()
+                    .filter(|_| *route == "append")
+                    .flat_map(|(lines, _)| lines.clone());
+                Some((old.chain([(*title).to_owned()]).collect(), (*colour).to_owned()))
+            }
+            _ => None,
+        };
+        if is_victim {
+            note.possible = Some(content.clone());
+        } else {
+            note.promised.clone_from(&content);
+        }
+        let key = note.key.clone();
+        let is_dropped = state.defect == Some(Defect::StoresNothing)
+            || (state.defect == Some(Defect::StoresNothingUnderLoad) && state.load_requests.is_some());
+        if !is_dropped {
+            // A note replaces that of an earlier run with the same key.
+            if let Some(older) = state.find(&key).filter(|older| *older != index) {
+                state.store(older, None);
+            }
+            state.store(index, content);
+        }
+        (200, json!({ "ok": true, "id": key }))
+    }
+
+    /// Runs the experiment as the trial with this `tag`.
+    fn run(&self, tag: &str, defect: Option<Defect>) -> CheckReport {
+        let mut notes = self.state.take().notes;
+        notes.iter_mut().for_each(|note| note.is_of_load = false);
+        self.state.replace(State {
+            notes,
+            defect,
+            ..State::default()
+        });
+        record((&self.shape.text(), tag), self, |reader, plan, writer| {
+            if reader.rehearse(plan.phases.drain).unwrap().is_some() {
+                return;
+            }
+            self.state.borrow_mut().load_requests = Some(0);
+            let mut n = 0;
+            for ordinal in 0..ITERATIONS {
+                let position = RequestPosition { load: 0, ordinal, n };
+                n = iterate(reader.loads, position, reader.recorder, &mut |n, bytes| {
+                    self.serve(n.into(), bytes)
+                });
+            }
+            self.state.borrow_mut().load_requests = None;
+            let faults = &[fault("kill", self.state.borrow().crashed.unwrap())];
+            writer.write(|writer| writer.fault(&faults[0]));
+            let reader = tally_load::Reader { faults, ..reader };
+            reader.read_all(plan.default_deadline(), &|_, _| {}).unwrap();
+        })
+    }
+
+    fn is_harmed(&self) -> bool {
+        let state = self.state.borrow();
+        let mut of_load = state.notes.iter().filter(|note| note.is_of_load);
+        of_load.any(|note| note.real != note.promised && note.possible.as_ref() != Some(&note.real))
+    }
+}
+
+impl Transport for Notes<'_> {
+    fn now(&self) -> u64 {
+        self.state.borrow().now
+    }
+
+    fn sleep(&self, duration: Duration, _stop: &dyn Fn() -> bool) {
+        // Whole requests, so that the other client keeps its pace.
+        self.state.borrow_mut().now += (duration.as_nanos() as u64).next_multiple_of(LATENCY);
+    }
+
+    fn send(
+        &self,
+        count: usize,
+        write: &WriteRequest<'_>,
+        _pace: Pace,
+        on_response: &mut dyn FnMut(&Exchange),
+        stop: &dyn Fn() -> bool,
+    ) -> Result<(), TrialError> {
+        for index in (0..count).take_while(|_| !stop()) {
+            let mut bytes = Vec::new();
+            write(index, &mut bytes);
+            on_response(&self.serve(index as u64, &bytes));
+        }
+        Ok(())
+    }
+}
+
+fn assert_true_verdicts(range: Range<u64>) {
+    let (mut wrong, mut undecided, mut missed) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut correct, mut broken) = (0, 0);
+    for shape in range.clone().map(Shape::draw) {
+        let notes = Notes {
+            shape: &shape,
+            state: RefCell::default(),
+        };
+        if shape.has_earlier_run {
+            notes.run("earlier-1", None);
+        }
+        let report = notes.run("later-1", shape.defect);
+        let (exit, is_harmed) = (verdict(&report), notes.is_harmed());
+        let is_correct = shape.is_clear() && shape.defect.is_none();
+        // What never works cannot be told from a mistake in the check.
+        let is_broken = shape.is_clear() && is_harmed && shape.defect != Some(Defect::StoresNothing);
+        correct += usize::from(is_correct);
+        broken += usize::from(is_broken);
+        let list = match exit {
+            Exit::Pass if !is_harmed => continue,
+            Exit::Unsafe if is_harmed => continue,
+            Exit::Inconclusive if is_correct => &mut undecided,
+            Exit::Inconclusive if is_broken => &mut missed,
+            Exit::Inconclusive => continue,
+            _ => &mut wrong,
+        };
+        list.push(shape.seed);
+        if list.len() <= 10 {
+            let doubt = report.doubts().last().map(|doubt| &doubt.cause);
+            let example = report.wrong.examples.iter().chain(&report.lost.examples).next();
+            println!(
+                "{exit:?} for {shape:?}\n  {doubt:?} {:?}",
+                example.map(|example| &example.detail)
+            );
+        }
+    }
+
+    println!(
+        "seeds {range:?}: {} wrong; with a mark, {} of {correct} correct and {} of {broken} broken services undecided",
+        wrong.len(),
+        undecided.len(),
+        missed.len()
+    );
+    assert_eq!(wrong, [0_u64; 0], "the seeds with a wrong verdict");
+    assert!(undecided.len() * 50 <= correct, "{undecided:?}");
+    assert!(missed.len() * 10 <= broken, "{missed:?}");
+}
+
+#[test]
+fn generated_shapes_get_their_true_verdict() {
+    assert_true_verdicts(seeds(0..150));
+}
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn further_shapes_get_their_true_verdict() {
+    assert_true_verdicts(150..800);
+}
