@@ -189,8 +189,7 @@ impl ServiceLoad<'_> {
         if went_to_target && let Some(flights) = &self.flights {
             flights.add(&completed.record);
         }
-        self.recorder
-            .request(completed.position, completed.record, completed.captured);
+        self.recorder.request(completed.position, completed.record);
     }
 
     fn read_final_model_states(
@@ -379,8 +378,7 @@ impl Load for ServiceLoad<'_> {
 
         let record = |done: Completed| {
             self.observe(&done);
-            self.recorder
-                .overtime_request(done.position, done.record, &done.captured);
+            self.recorder.overtime_request(done.position, done.record);
         };
         let deadline = trial.experiment.promises(trial.plan).recovery;
         let cx = Silent(|| trial.now(), || self.must_stop());

@@ -321,10 +321,9 @@ impl<'a> ModelLoad<'a> {
         let loads = self.loads;
         let sent = &exchange.sent;
         let completion_of = |exchange: &Exchange| {
-            let (done, _captured) = self.with_values(call, n, |values| {
+            self.with_values(call, n, |values| {
                 completion(loads, loads.load(self.load), self.request(call), values, exchange)
-            });
-            done
+            })
         };
         let done = completion_of(exchange);
         let op = Op::new(

@@ -33,8 +33,6 @@ pub(crate) struct Completed {
     #[serde(rename = "which")]
     pub(crate) position: RequestPosition,
     pub(crate) record: RequestRecord,
-    /// The id that was captured from the response.
-    pub(crate) captured: String,
     /// See [`Sent::new_connections`].
     pub(crate) new_connections: u8,
     /// It shows that a new login has cured a denial which counts as an error: the age of the login that was denied.
@@ -55,16 +53,12 @@ enum Objection {
     Undecided(String),
 }
 
-/// Completes a request of the load. Also returns the value that was captured from its response.
-pub fn complete(
-    loads: &BoundLoads,
-    position: RequestPosition,
-    exchange: &Exchange,
-) -> (RequestRecord, String) {
+/// Completes a request of the load.
+pub fn complete(loads: &BoundLoads, position: RequestPosition, exchange: &Exchange) -> RequestRecord {
     let sent = &exchange.sent;
     let load = loads.load(position.load);
     let request = loads.request(position);
-    let (mut done, captured) = loads.with_row_masked(position, || {
+    let mut done = loads.with_row_masked(position, || {
         loads.values(position, |values| {
             completion(loads, load, request, values, exchange)
         })
@@ -82,41 +76,40 @@ pub fn complete(
         node: sent.node,
         ..Op::new(sent.n, position.load, loads.line(position), sent.intended_ns)
     };
-    (RequestRecord { op, done }, captured)
+    RequestRecord { op, done }
 }
 
-/// How a `request` of `load` ended, without a transcript, and the value that was captured from its response.
+/// How a `request` of `load` ended, without a transcript.
 pub(crate) fn completion(
     loads: &BoundLoads,
     load: &BoundLoad,
     request: &PreparedRequest,
     values: &Values<'_>,
     exchange: &Exchange,
-) -> (Completion, String) {
+) -> Completion {
     let sent = &exchange.sent;
     let response = exchange.response.as_ref();
     let why_cut_short = load
         .stream
         .as_ref()
         .and_then(|end| stream::truncation_reason(end, exchange));
-    let (mut done, captured) = if let Some(why) = why_cut_short {
-        let done = Completion {
+    let mut done = if let Some(why) = why_cut_short {
+        Completion {
             reason: Some(why),
             ..without_response(sent)
-        };
-        (done, String::new())
+        }
     } else if let Some(response) = response {
         crate::secrets::learn_issued(response, &loads.tag);
         let judge = || with_response(loads, load, request, sent, response, values);
         let judged = judge();
         // A reason is truncated as it is made, so it is made again once the secrets of the request are known.
-        if judged.0.outcome != Outcome::Ok && crate::secrets::learn_headers(request, values) {
+        if judged.outcome != Outcome::Ok && crate::secrets::learn_headers(request, values) {
             judge()
         } else {
             judged
         }
     } else {
-        (without_response(sent), String::new())
+        without_response(sent)
     };
 
     if done.cause == Some(Cause::Timeout)
@@ -147,7 +140,7 @@ pub(crate) fn completion(
     {
         done.outcome = Outcome::Unknown;
     }
-    (done, captured)
+    done
 }
 
 /// [`Completion::outage_cause`] of a read-back.
@@ -188,7 +181,7 @@ fn without_response(sent: &Sent) -> Completion {
     }
 }
 
-/// The completion of a request that got a response, and the value that was captured from it.
+/// The completion of a request that got a response.
 fn with_response(
     loads: &BoundLoads,
     load: &BoundLoad,
@@ -196,7 +189,7 @@ fn with_response(
     sent: &Sent,
     response: &Response,
     values: &Values<'_>,
-) -> (Completion, String) {
+) -> Completion {
     let status_or_doubt = request.try_status_under_load(response, &load.checks);
     let status = status_or_doubt
         .clone()
@@ -236,7 +229,7 @@ fn with_response(
             request.was_served.set();
             done.unconfirmed = !confirms_effect;
             done.needs_read_back = confirms_effect && !load.read_backs.is_empty();
-            return (done, String::new());
+            return done;
         }
         Err(objection) => objection,
     };
@@ -261,7 +254,7 @@ fn with_response(
         reason = format!("{reason}: {}", transcript::excerpt(&message));
     }
     done.reason = Some(reason);
-    (done, String::new())
+    done
 }
 
 /// Whether `status` is no success, but a check of the load asks for it.

@@ -39,9 +39,9 @@ pub(crate) struct AckedWrite {
 }
 
 impl AckedWrite {
-    /// Packs the write into six words; the last is the handle of its captured value. An optional number is stored plus one,
+    /// Packs the write into five words. An optional number is stored plus one,
     /// so that 0 means none.
-    fn encode(self, captured_handle: u64) -> [u64; 6] {
+    fn encode(self) -> [u64; 5] {
         let lacking_node = self.lacking_node.map_or(0, |node| u64::from(node) + 1);
         [
             u64::from(self.position.n) | u64::from(self.position.ordinal) << 32,
@@ -49,11 +49,10 @@ impl AckedWrite {
             self.acked_at,
             self.last_seen_at,
             self.first_missed_at.map_or(0, |at| at + 1),
-            captured_handle,
         ]
     }
 
-    fn decode([number_and_ordinal, load_and_node, at, seen, missed, _]: [u64; 6]) -> Self {
+    fn decode([number_and_ordinal, load_and_node, at, seen, missed]: [u64; 5]) -> Self {
         Self {
             position: RequestPosition {
                 load: load_and_node as u16,
@@ -78,9 +77,7 @@ pub struct Recorder {
 #[derive(Debug, Default)]
 struct Table {
     /// In the order of acknowledgement.
-    writes: Spill<6>,
-    /// The values that were captured from their responses.
-    captured: Spill<1>,
+    writes: Spill<5>,
     /// By load: the first requests with an unknown outcome.
     interrupted: BTreeMap<u16, Vec<RequestPosition>>,
     /// The loads that have been refused with "not found" since their last acknowledged write.
@@ -93,12 +90,7 @@ struct Table {
 
 impl Table {
     /// Keeps what the read-back needs of a request.
-    fn keep_for_read_back(
-        &mut self,
-        position: RequestPosition,
-        RequestRecord { done, .. }: &RequestRecord,
-        captured: &str,
-    ) {
+    fn keep_for_read_back(&mut self, position: RequestPosition, RequestRecord { done, .. }: &RequestRecord) {
         if done.outcome == Outcome::Fail && done.status.is_some_and(Status::is_gone) {
             self.unrouted.insert(position.load);
         }
@@ -111,8 +103,7 @@ impl Table {
                 first_missed_at: None,
                 lacking_node: None,
             };
-            let captured_handle = self.captured.push_bytes(captured.as_bytes());
-            self.writes.push(write.encode(captured_handle));
+            self.writes.push(write.encode());
         } else if done.outcome == Outcome::Unknown {
             let positions = self.interrupted.entry(position.load).or_default();
             if positions.len() < MAX_INTERRUPTED {
@@ -128,7 +119,6 @@ impl Recorder {
         let directory = writer.directory();
         let table = Mutex::new(Table {
             writes: Spill::new(&directory),
-            captured: Spill::new(&directory),
             ..Table::default()
         });
         Self { writer, table }
@@ -138,8 +128,8 @@ impl Recorder {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Records a completed request and the value captured from its response.
-    pub fn request(&self, position: RequestPosition, record: RequestRecord, captured: String) {
+    /// Records a completed request.
+    pub fn request(&self, position: RequestPosition, record: RequestRecord) {
         self.with_table(|table| {
             table.recent.observe(&record);
             let done = &record.done;
@@ -162,21 +152,16 @@ impl Recorder {
                 *series.errors.entry(cause).or_default() += 1;
             }
 
-            table.keep_for_read_back(position, &record, &captured);
+            table.keep_for_read_back(position, &record);
             self.writer.write(|writer| writer.request(record));
         });
     }
 
     /// Records a request that was sent after the planned end to observe a recovery. It is read back like any other, but
     /// not counted.
-    pub(crate) fn overtime_request(
-        &self,
-        position: RequestPosition,
-        mut request: RequestRecord,
-        captured: &str,
-    ) {
+    pub(crate) fn overtime_request(&self, position: RequestPosition, mut request: RequestRecord) {
         request.done.iteration = None;
-        self.with_table(|table| table.keep_for_read_back(position, &request, captured));
+        self.with_table(|table| table.keep_for_read_back(position, &request));
         let purpose = Purpose::Recovery;
         self.writer
             .write(|writer| writer.extra_request(&ExtraRequest { purpose, request }));
@@ -184,10 +169,9 @@ impl Recorder {
 
     /// The indices of the acknowledged writes that `wanted` accepts, the newest first.
     pub(crate) fn newest_writes(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
-        (0..self.acked_count()).rev().filter(move |index| {
-            let words = self.with_table(|table| table.writes.get((*index).into()));
-            wanted(&AckedWrite::decode(words))
-        })
+        (0..self.acked_count())
+            .rev()
+            .filter(move |index| wanted(&self.acked(*index)))
     }
 
     /// A recorder for `writer` that has only the newest `count` acknowledged writes of each load.
@@ -195,18 +179,17 @@ impl Recorder {
         let mut counts = BTreeMap::<u16, usize>::new();
         let mut newest = Vec::new();
         for index in (0..self.acked_count()).rev() {
-            let (write, captured) = self.acked(index);
+            let write = self.acked(index);
             let taken = counts.entry(write.position.load).or_default();
             *taken += 1;
             if *taken <= count {
-                newest.push((write, captured));
+                newest.push(write);
             }
         }
         let sample = Self::new(writer);
         sample.with_table(|table| {
-            for (write, captured) in newest.into_iter().rev() {
-                let captured_handle = table.captured.push_bytes(captured.as_bytes());
-                table.writes.push(write.encode(captured_handle));
+            for write in newest.into_iter().rev() {
+                table.writes.push(write.encode());
             }
         });
         sample
@@ -227,33 +210,23 @@ impl Recorder {
         self.with_table(|table| table.writes.end() as u32)
     }
 
-    /// An acknowledged write, and the value captured from its response.
-    pub(crate) fn acked(&self, index: u32) -> (AckedWrite, Box<str>) {
-        self.with_table(|table| {
-            let words = table.writes.get(index.into());
-            let [.., captured_handle] = words;
-            let captured = table.captured.bytes(captured_handle);
-            (
-                AckedWrite::decode(words),
-                String::from_utf8_lossy(&captured).into(),
-            )
-        })
+    /// The acknowledged write with this index.
+    pub(crate) fn acked(&self, index: u32) -> AckedWrite {
+        self.with_table(|table| AckedWrite::decode(table.writes.get(index.into())))
     }
 
     /// Applies `change` to the acknowledged write with this index.
     pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
         self.with_table(|table| {
-            let words = table.writes.get(index.into());
-            let [.., captured_handle] = words;
-            let mut write = AckedWrite::decode(words);
+            let mut write = AckedWrite::decode(table.writes.get(index.into()));
             change(&mut write);
-            table.writes.set(index.into(), write.encode(captured_handle));
+            table.writes.set(index.into(), write.encode());
         });
     }
 
     /// Fails if a write could not be read from the temporary file.
     pub(crate) fn verify(&self) -> tally_history::Result<()> {
-        self.with_table(|table| table.writes.verify().and_then(|()| table.captured.verify()))
+        self.with_table(|table| table.writes.verify())
     }
 
     /// The rate, latency and errors of the last second.

@@ -257,21 +257,10 @@ impl BoundLoads {
         &self.loads[usize::from(load)]
     }
 
-    /// Calls `use_values` with the template values of a request that has no response yet.
+    /// Calls `use_values` with the template values of a request. Its id is the same on every call.
     pub(crate) fn values<T>(
         &self,
         position: RequestPosition,
-        use_values: impl FnOnce(&Values<'_>) -> T,
-    ) -> T {
-        self.values_with_capture(position, "", use_values)
-    }
-
-    /// Calls `use_values` on a request's values, including the value captured from its response. The request's id is the same on every
-    /// call.
-    pub(crate) fn values_with_capture<T>(
-        &self,
-        position: RequestPosition,
-        captured: &str,
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let load = self.load(position.load);
@@ -289,7 +278,6 @@ impl BoundLoads {
             n: u64::from(position.n),
             draw: u64::from(position.ordinal),
             row: load.rows.row(u64::from(position.ordinal)),
-            captured,
             ..Values::NONE
         });
         ID_BUFFER.set(id);

@@ -152,7 +152,6 @@ impl Behavior for ScenarioUsers<'_> {
         let completed = Completed {
             position: turn.position,
             record: RequestRecord { op, done },
-            captured: String::new(),
             new_connections: sent.new_connections,
             cured_login_age,
         };

@@ -191,11 +191,10 @@ impl Sender<'_> {
             requests.loads.write(position, &mut request);
             observer.observe(&request, exchange);
         }
-        let (record, captured) = complete(requests.loads, position, exchange);
+        let record = complete(requests.loads, position, exchange);
         (self.on_complete)(Completed {
             position,
             record,
-            captured,
             new_connections: exchange.sent.new_connections,
             cured_login_age: None,
         });

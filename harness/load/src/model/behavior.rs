@@ -113,7 +113,6 @@ impl Behavior for ModelUsers<'_> {
             Completed {
                 position: turn.position,
                 record,
-                captured: String::new(),
                 new_connections: exchange.sent.new_connections,
                 cured_login_age: None,
             },

@@ -65,9 +65,9 @@ pub fn run_models(
                 unused.mark_used(done.position);
                 lock_timeline().add(Line::Request(&done.record));
                 if is_overtime {
-                    recorder.overtime_request(done.position, done.record, &done.captured);
+                    recorder.overtime_request(done.position, done.record);
                 } else {
-                    recorder.request(done.position, done.record, done.captured);
+                    recorder.request(done.position, done.record);
                 }
             };
             users::run_with(

@@ -9,12 +9,11 @@ use tally_request::{CheckOutcome, ResponseView, Status, Values};
 
 use super::evidence::failure_cause;
 use crate::empty_reply::Empty;
-use crate::requests::{BoundLoads, ReadBackCheck};
+use crate::requests::ReadBackCheck;
 
 /// What the response to a read-back shows about the write, and why. `unwritten_reply` is the kind of empty reply that an
 /// unwritten item gets: such a reply means that the write is gone, even if it passes the check.
 pub(crate) fn found(
-    _loads: &BoundLoads,
     check: &ReadBackCheck,
     exchange: &Exchange,
     values: &Values<'_>,

@@ -14,7 +14,7 @@ use tally_request::{Clause, ResponseView};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, decoded, looks_unwritten};
 use crate::requests::table::{Entry, Fact, Table};
-use crate::requests::{BoundLoad, BoundLoads, Identity, ReadBackCheck, Session, Version};
+use crate::requests::{BoundLoad, Identity, ReadBackCheck, Session, Version};
 
 /// What one reply shows of one claim.
 #[derive(Debug)]
@@ -64,7 +64,6 @@ impl Row {
 }
 
 pub(super) struct Claims<'a> {
-    loads: &'a BoundLoads,
     load: &'a BoundLoad,
     check: &'a ReadBackCheck,
     pub(super) versions: &'a [Version],
@@ -104,7 +103,6 @@ impl BoundLoad {
 
 impl<'a> Claims<'a> {
     pub(super) fn new(
-        loads: &'a BoundLoads,
         load: &'a BoundLoad,
         (check, table): (&'a ReadBackCheck, &Table),
         versions: &'a [Version],
@@ -133,7 +131,6 @@ impl<'a> Claims<'a> {
 
         let returns_marks = table.returns_marks == Some(true);
         Self {
-            loads,
             load,
             check,
             versions,
@@ -179,7 +176,7 @@ impl<'a> Claims<'a> {
     /// The result of the check alone. `missing` is the kind of empty reply that is a miss even if it passes.
     fn found(&self, index: usize, reply: &Exchange, missing: Option<Empty>) -> (Found, String) {
         let values = self.versions[index].session.values(&self.load.rows);
-        outcome::found(self.loads, self.check, reply, &values, missing)
+        outcome::found(self.check, reply, &values, missing)
     }
 
     /// Whether `reply` can only be about the item of version `index`.

@@ -131,12 +131,11 @@ impl Reader<'_> {
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         let mut id = String::new();
-        let unwritten_capture = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
-        let mut names_other_item = check.item_placeholders.iter().any(|name| {
-            matches!(name, Name::Id | Name::Number)
-                || (*name == Name::Captured && unwritten_capture.is_some())
-        });
+        let mut names_other_item = check
+            .item_placeholders
+            .iter()
+            .any(|name| matches!(name, Name::Id | Name::Number));
         let mut variables = values.variables.to_vec();
         for &index in &check.key_variables {
             let Some(cell) = values.variables.get(index) else {
@@ -150,7 +149,6 @@ impl Reader<'_> {
         let values = Values {
             id: &id,
             n,
-            captured: unwritten_capture.as_deref().unwrap_or(values.captured),
             variables: &variables,
             ..*values
         };
@@ -200,7 +198,7 @@ impl Reader<'_> {
             check.request.transcript(values),
             describe(exchange, &check.request),
         );
-        let (found, why) = found(self.loads, check, exchange, values, empty);
+        let (found, why) = found(check, exchange, values, empty);
         record.detail = match found {
             Found::Kept => format!(
                 "the check `{}` cannot see a loss: it also passes for an item that was never written ({request} -> {response})",

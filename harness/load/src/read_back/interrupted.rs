@@ -23,7 +23,7 @@ impl Reader<'_> {
     /// Reads back the interrupted writes of one load. `acknowledged` is the index of any acknowledged write of that load,
     /// and serves as the pattern for the items that were never written.
     pub(super) fn read_interrupted(&self, pass: &Pass<'_>, acknowledged: u32) -> Result<(), TrialError> {
-        let (pattern, _) = self.recorder.acked(acknowledged);
+        let pattern = self.recorder.acked(acknowledged);
         let writes = self.recorder.interrupted(pattern.position.load);
         if writes.is_empty() {
             return Ok(());
@@ -153,7 +153,7 @@ impl Reader<'_> {
         unwritten_replies: &UnwrittenReplies,
     ) -> (Found, String) {
         let check = pass.check;
-        let (finding, why) = outcome::found(self.loads, check, exchange, values, None);
+        let (finding, why) = outcome::found(check, exchange, values, None);
         let is_nothing = |exchange| Empty::of(&check.request, exchange) == Some(Empty::Nothing);
         if !matches!(finding, Found::Gone | Found::Changed) || is_nothing(exchange) {
             return (finding, why);

@@ -30,7 +30,7 @@ impl Reader<'_> {
 
         let mut iteration_by_request = BTreeMap::new();
         for write in writes.newest_first().take(SAMPLED_WRITES) {
-            let position = self.recorder.acked(write).0.position;
+            let position = self.recorder.acked(write).position;
             if scenario::is_changing(self.loads, position) {
                 continue;
             }
@@ -49,11 +49,10 @@ impl Reader<'_> {
     pub(super) fn note_listed_values(&self, check: &ReadBackCheck, writes: &Writes) {
         let newest = writes.newest_first().take(MAX_LISTED_WRITES);
         for write in newest.take_while(|_| check.reads_many_items()) {
-            self.loads
-                .values(self.recorder.acked(write).0.position, |values| {
-                    let compared = check.compared_values(values).map(str::to_owned);
-                    Arc::make_mut(&mut check.observed().listed_values).extend(compared);
-                });
+            self.loads.values(self.recorder.acked(write).position, |values| {
+                let compared = check.compared_values(values).map(str::to_owned);
+                Arc::make_mut(&mut check.observed().listed_values).extend(compared);
+            });
         }
     }
 }

@@ -17,7 +17,7 @@ pub(super) struct Overwrites {
 impl Overwrites {
     /// Whether a write that was acknowledged after `write` has the same item.
     pub(super) fn is_overwritten(&mut self, reader: &Reader<'_>, check: &ReadBackCheck, write: u32) -> bool {
-        let position = |index| reader.recorder.acked(index).0.position;
+        let position = |index| reader.recorder.acked(index).position;
         let item_hash = |index| {
             let mut bytes = Vec::new();
             let mut hasher = DefaultHasher::new();

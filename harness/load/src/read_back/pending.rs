@@ -51,7 +51,7 @@ impl Pending {
         check: &ReadBackCheck,
         use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
-        let (write, captured) = recorder.acked(self.write);
+        let write = recorder.acked(self.write);
         let load = loads.load(write.position.load);
         if let Some(scenario) = &load.scenario {
             let subject = Subject::new(loads, recorder, check, self.write);
@@ -62,6 +62,6 @@ impl Pending {
                     .values(&load.rows),
             );
         }
-        loads.values_with_capture(write.position, &captured, use_values)
+        loads.values(write.position, use_values)
     }
 }

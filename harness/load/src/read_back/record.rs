@@ -40,7 +40,7 @@ impl Reader<'_> {
             return found;
         }
 
-        let (write, _) = self.recorder.acked(pending.write);
+        let write = self.recorder.acked(pending.write);
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
         // An experiment whose iterations could share an item is refused.

@@ -245,7 +245,7 @@ impl<'a> Rehearsal<'a> {
             let found = loads.values(position, |values| {
                 let reply = reader.read_extra(check, position, values)?;
                 let reply = reply.filter(|reply| Empty::of(&check.request, reply).is_none());
-                Ok::<_, TrialError>(reply.map(|reply| outcome::found(loads, check, &reply, values, None).0))
+                Ok::<_, TrialError>(reply.map(|reply| outcome::found(check, &reply, values, None).0))
             })?;
             witness.table.fails_for_old_item = found == Some(Found::Changed);
             item_exists |= matches!(found, Some(Found::Kept | Found::Changed));
@@ -351,7 +351,7 @@ impl<'a> Rehearsal<'a> {
         let loads = self.reader.loads;
         let step = self.load.request_index(position);
         let mut item = Item::new(self.reader, position, None, self.timeout);
-        let mut values = loads.values(position, Session::of_request);
+        let values = loads.values(position, Session::of_request);
         for witness in &mut self.witnesses {
             witness.begin_item();
             witness.read_before(&item, step, &values)?;
@@ -362,14 +362,13 @@ impl<'a> Rehearsal<'a> {
         let Some(exchange) = self.reader.send_one(&request)? else {
             return Ok(Ending::Aborted);
         };
-        let (record, captured) = outcome::complete(loads, position, &exchange);
+        let record = outcome::complete(loads, position, &exchange);
         let done = record.done.clone();
         self.reader.record_extra(position, record);
         if !done.is_acknowledged() {
             return Ok(ending_of(&done));
         }
 
-        values.captured = captured;
         item.add(
             Version::acknowledged(position.n, step, Some(Effect::Write), values),
             &done,

@@ -7,7 +7,7 @@
 use std::cell::{Cell, RefCell};
 
 use tally_clients::{Exchange, Failure};
-use tally_history::{Found, ReadBack};
+use tally_history::Found;
 use tally_trial::TrialError;
 
 use super::pending::Pending;
@@ -58,12 +58,10 @@ impl Reader<'_> {
             last_conclusive_at: Cell::new(self.transport.now()),
             ..Progress::default()
         };
-        let readable = writes
-            .newest_first()
-            .filter(|write| self.can_be_read(pass, *write));
+        let readable = writes.newest_first().filter(|write| self.can_be_read(*write));
         let mut waiting = readable.map(|write| Pending {
             write,
-            node: (self.recorder.acked(write).0.lacking_node).filter(|_| pass.pace.node.is_none()),
+            node: (self.recorder.acked(write).lacking_node).filter(|_| pass.pace.node.is_none()),
             ..Pending::default()
         });
 
@@ -235,32 +233,8 @@ impl Reader<'_> {
         Ok(has_timed_out.get())
     }
 
-    /// Whether a request can be made of the write's captured value; if not, that is recorded.
-    fn can_be_read(&self, pass: &Pass<'_>, index: u32) -> bool {
-        let (write, captured) = self.recorder.acked(index);
-        if captured.is_empty() {
-            return !scenario::is_changing(self.loads, write.position);
-        }
-        let checked = self
-            .loads
-            .values_with_capture(write.position, &captured, |values| {
-                pass.check.request.bound.check(values)
-            });
-        if !pass.is_early
-            && let Err(error) = &checked
-        {
-            let line = ReadBack {
-                n: u64::from(write.position.n),
-                load: write.position.load,
-                check: pass.check_index,
-                at: self.transport.now(),
-                found: Found::Unknown,
-                detail: format!("`{}`: {}", pass.check.name, error.message),
-                write: Some(self.loads.as_sent(write.position)),
-                ..ReadBack::default()
-            };
-            self.recorder.writer.write(|writer| writer.read_back(line));
-        }
-        checked.is_ok()
+    /// Whether no step is changing the write's item just now.
+    fn can_be_read(&self, index: u32) -> bool {
+        !scenario::is_changing(self.loads, self.recorder.acked(index).position)
     }
 }

@@ -37,14 +37,14 @@ impl<'a> Subject<'a> {
         check: &'a ReadBackCheck,
         index: u32,
     ) -> Self {
-        let (write, captured) = recorder.acked(index);
+        let write = recorder.acked(index);
         let position = write.position;
         let load = loads.load(position.load);
         let scenario = load.scenario.as_deref();
         let stored = scenario.and_then(|scenario| scenario.items.get(position.ordinal));
         let item = stored.unwrap_or_else(|| {
             let step = position.ordinal as usize % load.request_count().max(1);
-            let session = loads.values_with_capture(position, &captured, Session::of_request);
+            let session = loads.values(position, Session::of_request);
             Arc::new(Item {
                 user: 0,
                 versions: Box::new([Version::acknowledged(
@@ -70,14 +70,13 @@ impl<'a> Subject<'a> {
 
     /// Calls `use_values` with the values that read the item under the name that this write gave it.
     pub(super) fn with_values<T>(&self, use_values: impl FnOnce(&Values<'_>) -> T) -> T {
-        let (loads, captured) = (self.loads, &self.item.versions[0].session.captured);
-        loads.values_with_capture(self.write.position, captured, use_values)
+        self.loads.values(self.write.position, use_values)
     }
 
     /// The claims of its iteration.
     pub(super) fn claims(&self) -> Claims<'_> {
         let table = &self.check.observed();
-        let mut claims = Claims::new(self.loads, self.load, (self.check, table), &self.item.versions);
+        let mut claims = Claims::new(self.load, (self.check, table), &self.item.versions);
         // Most reads are of a single write that is there, and can promise no more than that the check holds.
         claims.needs_details = self.item.versions.len() > 1;
         claims

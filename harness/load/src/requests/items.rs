@@ -31,9 +31,6 @@ pub(crate) struct Session {
     pub(crate) row: u64,
     /// The seed of the random values in templates: the same number gives the same values.
     pub(crate) draw: u64,
-    /// The value captured from the response, in a load without steps.
-    #[serde(skip)]
-    pub(crate) captured: String,
     /// The samples of custom metrics, by name, that were taken since the latest response and are not yet recorded.
     pub(crate) samples: Vec<(String, serde_json::Number)>,
 }
@@ -46,7 +43,6 @@ impl Session {
             n: values.n,
             row: values.draw,
             draw: values.draw,
-            captured: values.captured.to_owned(),
             ..Self::default()
         }
     }
@@ -59,7 +55,7 @@ impl Session {
             variables: &self.variables,
             cookies: Some(self.cookies.of(None)),
             draw: self.draw,
-            captured: &self.captured,
+            ..Values::NONE
         }
     }
 }

@@ -70,8 +70,7 @@ impl Sources {
     pub(super) fn identity(&self, key: &[Name], compared: &[Name]) -> Identity {
         let has_mark = |names: &[Name]| names.iter().any(|name| self.has_mark(name));
         let has_number = |names: &[Name]| self.with_sources(names.to_vec()).contains(&Name::Number);
-        let is_assigned =
-            |name: &Name| *name == Name::Captured || self.captures.contains(&(name.clone(), true));
+        let is_assigned = |name: &Name| self.captures.contains(&(name.clone(), true));
         let all = [key, compared].concat();
         if has_mark(key) {
             Identity::Marked

@@ -4,11 +4,10 @@
 //! For example, `GET /orders/{{ id }}` reads back the *item* that `PUT /orders/{{ id }}` wrote. The placeholders that
 //! the check uses decide what its result can prove, so they are classified here, once for each load.
 //!
-//! A `Name` is a placeholder. Three of them are *unique*, which means that they tell the writes of a trial apart:
+//! A `Name` is a placeholder. Two of them are *unique*, which means that they tell the writes of a trial apart:
 //!
 //! - `id` (`Name::Id`), which Tally generates from the run, the trial and the request's number;
-//! - `n` (`Name::Number`), the request's number, which starts at 0 in every trial;
-//! - `captured` (`Name::Captured`), a value from the response to the write, such as a key that the service assigned.
+//! - `n` (`Name::Number`), the request's number, which starts at 0 in every trial.
 //!
 //! These examples, for a load without steps, show how the classes overlap. `row.*` is a column of the data file.
 //!
@@ -66,8 +65,6 @@ pub(crate) struct ReadBackCheck {
     /// Whether the request may return several items: it has no unique placeholder, and the check compares a value that
     /// the request does not send. It is treated as a listing once two items are seen to have the same request.
     pub(crate) may_be_search: bool,
-    /// Whether its request needs a value from the response to the write.
-    pub(crate) needs_captured_value: bool,
     /// Whether its request has `id`.
     pub(crate) sends_id: bool,
     /// Whether its request or its condition has `n`.
@@ -102,13 +99,13 @@ impl ReadBackCheck {
     }
 
     /// Whether its item may exist before the load does anything, as `/orders/{{ n }}` may. `n` is unique only within
-    /// a trial: an earlier trial used the same numbers and rows. `id` and `captured` are taken to be new.
+    /// a trial: an earlier trial used the same numbers and rows. `id` is taken to be new.
     pub(crate) fn item_may_predate_load(&self) -> bool {
         let is_named_by_number_or_row = self
             .item_placeholders
             .iter()
             .any(|name| matches!(name, Name::Number | Name::Row(_)));
-        is_named_by_number_or_row && !self.needs_captured_value && !self.item_placeholders.contains(&Name::Id)
+        is_named_by_number_or_row && !self.item_placeholders.contains(&Name::Id)
     }
 
     /// Binds `check`; `None` if it is not a read-back, but a check of the load's own responses.
@@ -137,7 +134,7 @@ impl ReadBackCheck {
         let that = check.that.bind(scope)?;
         let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
 
-        let is_unique = |name: &Name| matches!(name, Name::Id | Name::Number | Name::Captured);
+        let is_unique = |name: &Name| matches!(name, Name::Id | Name::Number);
         let is_fixed_for_trial =
             |name: &Name| matches!(name, Name::Environment(_) | Name::Port(_) | Name::Folder);
         // If a scenario declares a variable called `id`, `{{ id }}` means that variable instead of Tally's id.
@@ -203,7 +200,6 @@ impl ReadBackCheck {
             item_placeholders,
             is_same_for_all_writes,
             is_listing: !is_same_for_all_writes && !request_placeholders.iter().any(is_per_iteration),
-            needs_captured_value: request_placeholders.contains(&Name::Captured),
             sends_id: request_placeholders.contains(&Name::Id),
             uses_number: all_placeholders.contains(&Name::Number),
             compares_content: count.is_some() || check.that.compares_content(),

@@ -52,7 +52,7 @@ pub fn iterate_while(
         position.n += 1;
         users.observe((turn.user, turn.lane), &bytes, &exchange, None);
         let (completed, next) = users.complete(turn, &exchange);
-        recorder.request(completed.position, completed.record, completed.captured);
+        recorder.request(completed.position, completed.record);
 
         is_first = matches!(next, Next::End(_));
         if is_first {

@@ -597,7 +597,7 @@ impl<'a> Steps<'a> {
         let step = &self.scenario.steps[index];
         let spec = &self.scenario.spec.steps[index];
         let (request, values) = &self.request_and_final_values(index, session, exchange);
-        let (mut done, _) = completion(self.loads, &step.load, request, values, exchange);
+        let mut done = completion(self.loads, &step.load, request, values, exchange);
         // If these values make no valid request, that is the reason to report.
         if done.cause == Some(Cause::Undecided)
             && let Err(error) = request.bound.check(values)

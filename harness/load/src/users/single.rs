@@ -44,14 +44,9 @@ impl<'a> Single<'a> {
         let load = self.loads.load(position.load);
 
         self.loads.values(position, |values| {
-            let mut entry = self.loads.with_row_masked(position, || {
+            let entry = self.loads.with_row_masked(position, || {
                 Entry::of(self.loads.request(position), &load.checks, values, exchange)
             });
-            if !completed.captured.is_empty() {
-                entry
-                    .captures
-                    .push(("captured".to_owned(), completed.captured.clone()));
-            }
             trace.add(
                 (&load.name, ONLY_STEP),
                 entry.with_outcome(&completed.record.done),
@@ -106,13 +101,13 @@ impl Behavior for Single<'_> {
     }
 
     fn complete(&mut self, Turn { position, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (mut record, captured) = complete(self.loads, position, exchange);
+        let mut record = complete(self.loads, position, exchange);
         let jars = &self.cookies[user as usize];
         if record.done.transcript.is_some() && jars.values().next().is_some() {
             // The transcript or the reason may quote a cookie, so build the record again with the cookies masked.
             let secrets = jars.values().map(str::to_owned).collect();
             record = with_issued(secrets, || {
-                let (mut record, _) = complete(self.loads, position, exchange);
+                let mut record = complete(self.loads, position, exchange);
                 record.done.reason = record
                     .done
                     .reason
@@ -124,7 +119,6 @@ impl Behavior for Single<'_> {
         let completed = Completed {
             position,
             record,
-            captured,
             new_connections: exchange.sent.new_connections,
             cured_login_age: None,
         };

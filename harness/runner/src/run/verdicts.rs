@@ -203,8 +203,8 @@ fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgemen
             });
             for exchange in store.serve(requests.collect()) {
                 let request_position = position(exchange.sent.n);
-                let (record, captured) = complete(loads, request_position, &exchange);
-                recorder.request(request_position, record, captured);
+                let record = complete(loads, request_position, &exchange);
+                recorder.request(request_position, record);
             }
             Vec::new()
         },

@@ -51,8 +51,7 @@ impl Rehearsal<'_> {
                 &mut |reply| {
                     let (position, session) = &keys[reply.sent.n as usize];
                     reader.record_read(check, *position, reply);
-                    let (found, _) =
-                        outcome::found(reader.loads, check, reply, &session.values(&load.rows), None);
+                    let (found, _) = outcome::found(check, reply, &session.values(&load.rows), None);
                     if found == Found::Kept && Empty::of(&check.request, reply).is_none() {
                         old_item.set(old_item.get().or(Some(position.n)));
                     }

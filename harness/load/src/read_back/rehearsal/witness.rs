@@ -149,12 +149,7 @@ impl<'a> Witness<'a> {
     where
         'a: 'c,
     {
-        Claims::new(
-            item.reader.loads,
-            item.load(),
-            (self.check, &self.table),
-            versions,
-        )
+        Claims::new(item.load(), (self.check, &self.table), versions)
     }
 
     /// The row of `version` in `reply`. Without a reply that says something, the item counts as absent.
@@ -165,8 +160,7 @@ impl<'a> Witness<'a> {
     /// Whether `session` names an item before `step` is sent.
     pub(super) fn knows_key(&self, item: &Item<'_>, step: usize, session: &Session) -> bool {
         let (check, load) = (self.check, item.load());
-        !check.needs_captured_value
-            && !load.captures(step, &check.key_variables)
+        !load.captures(step, &check.key_variables)
             && (check.key_variables.iter()).all(|key| session.variables[*key].kind() != CellType::Unset)
             && check.request.bound.check(&session.values(&load.rows)).is_ok()
     }
@@ -194,7 +188,7 @@ impl<'a> Witness<'a> {
             let wants_absence = self.table.fails_for_old_item || holds_only_if_absent(check, &values);
             let empty = Empty::of(&check.request, &reply);
             self.view.missing = empty.filter(|_| !load.is_single_write() || !wants_absence);
-            let (found, _) = outcome::found(item.reader.loads, check, &reply, &values, self.view.missing);
+            let (found, _) = outcome::found(check, &reply, &values, self.view.missing);
             let is_absent = matches!(found, Found::Gone | Found::Changed);
             self.table.has_seen_absence |= is_absent;
             if let Some(absent) = operands(check, &reply).filter(|values| !values.is_empty())

@@ -51,8 +51,8 @@ fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Record
             }
             let mut bytes = Vec::new();
             loads.write(position, &mut bytes);
-            let (record, captured) = complete(loads, position, &shop.serve(n.into(), &bytes));
-            recorder.request(position, record, captured);
+            let record = complete(loads, position, &shop.serve(n.into(), &bytes));
+            recorder.request(position, record);
             n += 1;
         }
         shop.sleep(Duration::from_millis(50), &|| false);

@@ -302,8 +302,8 @@ fn verdict(format: &Format, text: &str, store: &Store) -> Exit {
                 }
                 let mut bytes = Vec::new();
                 loads.write(position, &mut bytes);
-                let (record, captured) = complete(loads, position, &store.serve(next.into(), &bytes, None));
-                recorder.request(position, record, captured);
+                let record = complete(loads, position, &store.serve(next.into(), &bytes, None));
+                recorder.request(position, record);
                 next += 1;
             }
             Vec::new()
