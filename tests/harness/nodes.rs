@@ -182,7 +182,8 @@ fn clients_and_read_backs_leave_a_node_that_stays_dead() {
     if installed(&["redis-server"]) {
         let cluster = PROMOTE[..PROMOTE.find("[[fault]]").unwrap()].replace("follow = \"primary\"", "");
         let kill = "nodes = 'all'\n[[fault]]\nname = 'lose'\nkind = 'kill'\nprogram = 'redis-1'\nrestart = false\nat = '1s'\n\
-            [[expect]]\nthat = 'failed == 0 && refused == 0'\nwhen = 'after'";
+            [[expect]]\nthat = 'failed == 0 && refused == 0'\nwhen = 'after'\n\
+            [[expect]]\nthat = 'success_rate > 50%' # Until the kill, the replica refuses its writes.";
         run(&format!("{cluster}{kill}"), 0);
     }
 }

@@ -228,7 +228,7 @@ fn a_timeout_has_a_duration_and_the_status_0() {
         }
     });
     let load = "iterations = 2\nrequest = '/{{ iteration }}'\nmetric = { took = 'duration', dead = 'status == 0' }\n\
-        [[expect]]\nthat = 'count(metric.took) == 2 && sum(metric.dead) / iterations == 0.5'";
+        [[expect]]\nthat = 'count(metric.took) == 2 && sum(metric.dead) / iterations == 0.5 && error_rate <= 50%'";
     run(
         &Sandbox::new(),
         &server,

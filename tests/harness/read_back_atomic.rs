@@ -39,7 +39,7 @@ fn read_back(writes: u32, keys: &str, interrupted: Reply, unwritten: Reply, code
         reply(status, &body.replace("PATH", path).replace("ENCODED", &encoded))
     });
     let load = format!(
-        "iterations = {writes}\nrequest = 'PUT /{{{{ id }}}}'\n[[expect]]\nthat = 'wrong == 0'\n\
+        "iterations = {writes}\nrequest = 'PUT /{{{{ id }}}}'\n[[expect]]\nthat = 'wrong == 0 && success_rate > 50%'\n\
          [[check]]\nname = 'kept'\nwhen = 'after'\nwithin = '0s'\nthat = \"json('$[0]') == 2 && json('$[1]') == 2\"\n{keys}"
     );
     let drain: &[&str] = if code == 3 {

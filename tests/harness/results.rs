@@ -26,7 +26,7 @@ trials = 6
 phases = { measure = "100ms" }
 target.url = "URL"
 load = [{ name = "get", rate = "10/s", request = "GET /ok" }]
-expect = [{ that = "offered > 0" }]
+expect = [{ that = "success_rate >= 0%" }]
 [compare]
 fail_if = ["get: success_rate < -1%"]
 arms.old = {}

@@ -89,7 +89,7 @@ fn once_shows_what_had_arrived_by_the_timeout() {
 fn a_stream_without_events_has_waited_for_one() {
     let keys = "request = '/empty'\nstream.for = '200ms'\n[[expect]]\nthat = 'min(event_gap) >= 100ms'";
     says(
-        &load(keys, &[]).expect(3),
+        &load(keys, &[]).expect(1),
         "2 streams with 0 events; first event p95",
     );
 }

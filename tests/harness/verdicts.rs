@@ -134,7 +134,8 @@ fn a_store_that_acknowledges_nothing_is_inconclusive() {
             Sandbox::new(),
             server(move |method, _, _| status(if method == "PUT" { code } else { 404 })),
         );
-        let lenient = "[[check]]\nname = 'any'\nthat = 'duration < 600s || status == 429'\n";
+        let lenient = "[[check]]\nname = 'any'\nthat = 'duration < 600s || status == 429'\n\
+                       [[expect]]\nthat = 'success_rate >= 0%'\n";
         let done = run(&sandbox, &writes(&store, "that = 'status == 200'", lenient)).expect(3);
         assert!(done.out.contains("had no write acknowledged"), "{}", done.out);
         assert!(!done.out.contains("clean"), "{}", done.out);
@@ -154,7 +155,7 @@ fn a_run_without_expectations_in_which_nothing_succeeds_is_no_pass() {
 fn scenario(server: &MockServer, keys: &str) -> String {
     format!(
         "version = 1\nname = 'shop'\nphases = {{ measure = '1s' }}\ntarget = {{ url = 'http://{}' }}\n\
-         expect = [{{ that = 'offered > 0' }}]\n[[load]]\nname = 'buyer'\nrate = '10/s'\n{keys}",
+         expect = [{{ that = 'success_rate >= 0%' }}]\n[[load]]\nname = 'buyer'\nrate = '10/s'\n{keys}",
         server.address
     )
 }

@@ -153,7 +153,7 @@ fn saved(sandbox: &Sandbox, origin: &str, cases: &[Vec<String>]) -> String {
             )
             .expect(0);
         let one = std::fs::read_to_string(sandbox.path(&file)).unwrap();
-        let request = &one[one.find("\nrequest = ").unwrap()..one.find("[[expect]]").unwrap()];
+        let request = &one[one.find("\nrequest = ").unwrap()..];
         text.push_str(&format!(
             "[[load.requests]]{}",
             request.replace("[load.", "[load.requests.")

@@ -216,7 +216,7 @@ fn a_function_that_always_fails_passes_only_if_that_is_expected() {
         .replace("pbft", "none")
         .replace(r#"warmup = "3s", measure = "6s""#, r#"measure = "2s""#);
     let untested = with_carts(&format!("{file}{EXPECTATION}"), 0..60);
-    untested.tally(&["run", "web.toml"]).expect(3);
+    untested.tally(&["run", "web.toml"]).expect(1);
     assert!(
         findings(&untested)
             .to_string()

@@ -315,7 +315,9 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     // The default leaves out the fault and the time after it, so with one, only some errors count against it.
     let percent = design.success.or((!design.has_fault).then_some(99));
     let missed_rate = percent.is_some_and(|percent| successes * 100 < percent * truth.requests);
-    let may_miss_default = percent.is_none() && successes < truth.requests;
+    // So does a redirect that no check accepts.
+    let may_miss_default =
+        (percent.is_none() && successes < truth.requests) || (is_redirect && truth.errors > 0);
     // A redirect is no error status, so all checks apply to it; to an error, only those about the status do.
     let failed_check = truth.errors > 0
         && design
@@ -343,7 +345,9 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
             .checkers
             .iter()
             .any(|result| result.checker == "availability");
-    let has_missed_default = may_miss_default && exit == Exit::Fail;
+    // A redirect that comes before the first success may be meant to, and is undecided.
+    let has_missed_default =
+        may_miss_default && (exit == Exit::Fail || (is_redirect && exit == Exit::Inconclusive));
     if is_flawless && !has_missed_default && !is_too_short && !missed_rate && !failed_check && !was_late {
         prop_assert_eq!(exit, Exit::Pass, "{}", context);
     }

@@ -102,11 +102,9 @@ fn holds(model: &str, violations: &[Defect], refusals: &[Defect]) {
 #[test]
 #[ignore = "long: run with --ignored"]
 fn a_broken_register_never_passes() {
-    holds(
-        REGISTER,
-        &[Forgets, Reorders, GrantsEverything, Diverges],
-        &[RefusesCas],
-    );
+    holds(REGISTER, &[Forgets, Reorders, GrantsEverything, Diverges], &[]);
+    let found = run(&format!("rate = '20/s'\n{REGISTER}"), 3_000, 1, Some(RefusesCas));
+    assert_eq!(found.exit(), Exit::Fail, "{:?}", found.claims);
 }
 
 #[test]
