@@ -115,7 +115,7 @@ impl Tokens {
             }
             match found.last_mut() {
                 Some(previous) if joins_previous && places[start] <= previous.end + 1 => {
-                    previous.end = previous.end.max(end)
+                    previous.end = previous.end.max(end);
                 }
                 _ => found.push(places[start]..end),
             }

@@ -242,7 +242,7 @@ impl Reader<'_> {
                         ..Pending::default()
                     };
                     pending.with_values(loads, recorder, check, |values| {
-                        check.request.write(values, bytes)
+                        check.request.write(values, bytes);
                     });
                 },
                 Pace::ALONE,

@@ -68,7 +68,7 @@ impl Reader<'_> {
                 }
 
                 let reply = self.send_control(check, values)?;
-                let judged = reply.map(|reply| self.judge_control(check, values, &reply, record.clone()));
+                let judged = reply.map(|reply| Self::judge_control(check, values, &reply, record.clone()));
                 let conclusive = judged.filter(|(judged, _)| judged.found != Found::Unknown);
                 Ok::<_, TrialError>(conclusive.unwrap_or_else(|| judge_unanswered(check, values, record)))
             })
@@ -187,7 +187,6 @@ impl Reader<'_> {
     /// Judges the reply for an item that was never written. Returns the completed record, and what an empty reply means
     /// for real writes. `Found::Kept` means that the control failed: the check found an item that does not exist.
     fn judge_control(
-        &self,
         check: &ReadBackCheck,
         values: &Values<'_>,
         exchange: &Exchange,

@@ -120,7 +120,7 @@ impl Reader<'_> {
         unwritten_replies: &UnwrittenReplies,
     ) -> ReadBack {
         self.loads.values(position, |values| {
-            let (finding, why) = self.judge_interrupted(pass, exchange, values, unwritten_replies);
+            let (finding, why) = Self::judge_interrupted(pass, exchange, values, unwritten_replies);
             let mut record = ReadBack {
                 n: position.n.into(),
                 load: position.load,
@@ -146,7 +146,6 @@ impl Reader<'_> {
     /// Returns whether the write is complete (`Kept`), absent (`Gone`) or partial (`Changed`), and the reason. It is
     /// absent only if every value that the check reads is the same as for an item that was never written.
     fn judge_interrupted(
-        &self,
         pass: &Pass<'_>,
         exchange: &Exchange,
         values: &Values<'_>,

@@ -189,13 +189,13 @@ impl BoundLoad {
         let checks = bind_checks(&load.name, service, &scope, &requests)?;
 
         Ok(Self {
-            has_users,
             requests,
             lines,
+            rows,
+            secret_columns,
             checks,
             read_backs,
-            secret_columns,
-            rows,
+            has_users,
             ..Self::default()
         })
     }

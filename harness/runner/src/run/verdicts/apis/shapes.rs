@@ -353,7 +353,9 @@ impl Notes<'_> {
     /// Runs the experiment as the trial with this `tag`.
     fn run(&self, tag: &str, defect: Option<Defect>) -> CheckReport {
         let mut notes = self.state.take().notes;
-        notes.iter_mut().for_each(|note| note.is_of_load = false);
+        for note in &mut notes {
+            note.is_of_load = false;
+        }
         self.state.replace(State {
             notes,
             defect,

@@ -69,7 +69,7 @@ fn a_pass_lists_the_default_of_each_load() {
     let lines = case.judge().expectations;
     let met = lines.iter().filter(|line| line.held == Some(true));
     assert_eq!(
-        Vec::from_iter(met.map(|line| line.text.as_str())),
+        met.map(|line| line.text.as_str()).collect::<Vec<_>>(),
         [
             "offered > 0",
             "success_rate >= 99% [load work]",
