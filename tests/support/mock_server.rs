@@ -1,5 +1,6 @@
 //! A loopback HTTP server that records its requests, and whose responses a test chooses.
 
+use std::cell::RefCell;
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -10,7 +11,22 @@ type Requests = Arc<Mutex<Vec<Vec<u8>>>>;
 /// In place of a response: closes the connection.
 pub(crate) const HANG_UP: &[u8] = b"hang up";
 
-/// A listening server; it lives as long as the test process.
+/// Ends a server's listening when it is dropped.
+struct Listening(Arc<TcpListener>);
+
+impl Drop for Listening {
+    fn drop(&mut self) {
+        // This makes the blocked `accept` fail.
+        _ = rustix::net::shutdown(&*self.0, rustix::net::Shutdown::Both);
+    }
+}
+
+thread_local! {
+    /// The servers of the test on this thread. Those of all tests together would exceed the limit on open files.
+    static SERVERS: RefCell<Vec<Listening>> = RefCell::default();
+}
+
+/// A listening server; it lives as long as the thread that started it.
 pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
     requests: Requests,
@@ -19,12 +35,17 @@ pub(crate) struct MockServer {
 impl MockServer {
     /// Listens on `address`; `respond` returns the whole response to a request.
     pub(crate) fn on(address: &str, respond: impl Fn(&str) -> Vec<u8> + Send + Sync + 'static) -> Self {
-        let listener = TcpListener::bind(address).unwrap();
+        let listener = Arc::new(TcpListener::bind(address).unwrap());
+        SERVERS.with_borrow_mut(|servers| servers.push(Listening(Arc::clone(&listener))));
         let address = listener.local_addr().unwrap();
         let (respond, requests) = (Arc::new(respond), Requests::default());
         let log = Arc::clone(&requests);
         std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
+            let is_shut_down = |error: &std::io::Error| error.kind() == std::io::ErrorKind::InvalidInput;
+            let incoming = listener
+                .incoming()
+                .take_while(|stream| !stream.as_ref().is_err_and(is_shut_down));
+            for stream in incoming.flatten() {
                 let (respond, log) = (Arc::clone(&respond), Arc::clone(&log));
                 std::thread::spawn(move || serve(stream, &*respond, &log));
             }
