@@ -212,3 +212,41 @@ fn a_step_follows_as_many_redirects_as_it_says() {
         assert_eq!(targets(&server, "/next").len(), 2 * of_step + of_target);
     }
 }
+
+/// The service forgets the sessions once the load has written, and its sign-in page repeats the path that was asked for.
+#[test]
+fn a_page_that_a_read_back_is_sent_to_says_nothing_about_the_item() {
+    let load = |that: &str| {
+        format!(
+            "iterations = 3\nsteps = [{{ effect = 'write', request = 'PUT /notes/{{{{ id }}}}', body = '{{{{ id }}}}' }}]\n\
+             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /notes/{{{{ id }}}}'\nthat = '{that}'"
+        )
+    };
+    for (that, forgets, code) in [
+        ("body == id", true, 3),
+        ("body contains id", true, 3),
+        ("body == id", false, 0),
+    ] {
+        let notes = Mutex::new(BTreeMap::new());
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let ((method, target, body), mut notes) = (parts(request), notes.lock().unwrap());
+            match notes.get(target) {
+                _ if target.starts_with("/welcome") => reply(200, target),
+                _ if method == "PUT" => {
+                    notes.insert(target.to_owned(), body.to_owned());
+                    reply(200, "")
+                }
+                Some(_) if forgets && !super::rehearsal::is_rehearsed(target) => {
+                    response("302 Found", &format!("Location: /welcome?next={target}\r\n"), b"")
+                }
+                Some(note) => reply(200, note),
+                None => reply(404, ""),
+            }
+        });
+        let flags = [UNHURRIED, &["--set", "phases.drain=2s"]].concat();
+        let done = run(&Sandbox::new(), &server, &load(that), &flags).expect_of_run(code);
+        if forgets {
+            says(&done, "sign in with `login`");
+        }
+    }
+}

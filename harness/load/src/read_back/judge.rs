@@ -1,7 +1,7 @@
 //! Decides whether the response to a read-back shows the write (a *hit*) or not (a *miss*), and whether another read
 //! has to confirm that.
 
-use tally_clients::Exchange;
+use tally_clients::{Exchange, Response};
 use tally_history::Found;
 
 use super::confirm::Proof;
@@ -132,6 +132,11 @@ fn objection(
     // A redirect that the rehearsal did not meet may have led to a sign-in page, which shows nothing of the item.
     let is_redirected = exchange.response.iter().any(|reply| !reply.trail().is_empty())
         && pass.check.observed().holds_without_redirect;
+    if is_redirected && !subject.load.has_login() && leads_elsewhere(pass, subject, exchange) {
+        return Some(
+            "it was redirected to a page that the rehearsal did not meet; if the service wants a new session, sign in with `login`",
+        );
+    }
     if pass.is_early {
         // A second login could end the session of a user who is still at work.
         let may_be_hidden = (is_redirected || (is_absent && found.is_miss())) && subject.load.has_login();
@@ -152,4 +157,20 @@ fn objection(
     let may_be_denied = found == Found::Unknown
         && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
     review_session(scenario, subject.item.user, found, is_absent, may_be_denied)
+}
+
+/// Whether a read's redirects ended neither where they did in the rehearsal, nor at the same path of another node.
+fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> bool {
+    let Some(destination) = exchange.response.as_ref().and_then(Response::redirected_to) else {
+        return false;
+    };
+    let mut request = Vec::new();
+    subject.with_values(|values| pass.check.request.write(values, &mut request));
+    // The request begins with `GET /path?query`.
+    let path = request
+        .split(|byte| b" ?".contains(byte))
+        .nth(1)
+        .unwrap_or_default();
+    let is_same_path = destination.contains("://") && destination.as_bytes().ends_with(path);
+    !is_same_path && !pass.check.observed().destinations.contains(destination)
 }

@@ -109,6 +109,8 @@ pub(crate) struct Table {
     pub(crate) has_seen_content: bool,
     /// In the rehearsal, it held for a reply that no redirect had led to.
     pub(crate) holds_without_redirect: bool,
+    /// Where redirects led its reads in the rehearsal, such as the page for a missing item. Without their queries.
+    pub(crate) destinations: BTreeSet<String>,
     /// It has failed for an item that was not written yet, or was deleted.
     pub(crate) has_seen_absence: bool,
     /// It failed for an item that existed before the load, so it may be a check of deletions.
@@ -125,6 +127,15 @@ impl Table {
     /// The entry of `step`, which thereby counts as rehearsed.
     pub(crate) fn entry(&mut self, step: usize) -> &mut Entry {
         Arc::make_mut(&mut self.steps).entry(step).or_default()
+    }
+
+    /// Notes where the redirects of a rehearsed read have led.
+    pub(crate) fn note_destination(&mut self, reply: &tally_clients::Exchange) {
+        let destination = reply
+            .response
+            .as_ref()
+            .and_then(tally_clients::Response::redirected_to);
+        self.destinations.extend(destination.map(str::to_owned));
     }
 
     /// Whether `step` makes a difference to the check; none if there was no occasion to see.

@@ -182,6 +182,7 @@ impl<'a> Witness<'a> {
         let Some(reply) = item.reader.read_extra(check, item.position, &values)? else {
             return Ok(());
         };
+        self.table.note_destination(&reply);
 
         if item.versions.is_empty() {
             // An empty reply that passes is a miss, unless absence is what the check is for.
@@ -235,6 +236,7 @@ impl<'a> Witness<'a> {
         }
         let entries = listing::entry_count(item.reader.loads, self.check, &reply);
         self.table.longest_listing = self.table.longest_listing.max(entries);
+        self.table.note_destination(&reply);
         self.view.replies.insert(place, reply);
 
         let others = old_replies
