@@ -79,6 +79,7 @@ mod tests {
             ("LANG", "en_US.UTF-8"),
             ("LS_COLORS", "rs=0:di=01;34:ln=01;36:*.7z=01;31:*.mp4=01;35"),
             ("JOB", "load-tests"),
+            ("DATA_VOLUME", "shop-staging-24443-data"),
             ("WORKFLOW", "Load tests of the order service"),
             ("TALLY_KIND_CLUSTER", "ci-q7Zr4Lm9"),
             ("NAMED", "q7Zr4Lm9Xc2V"),

@@ -53,8 +53,8 @@ const CREDENTIAL_HINTS: [&str; 9] = [
 ];
 /// The last words of the names of settings.
 const SETTING_SUFFIXES: &str = "algorithm bytes class count database db dir directory domain driver enabled encoding env environment \
-    file format home host hostname hosts interval lang length level limit locale method mode module name namespace path policy \
-    port ports provider region required size timeout timezone ttl type tz user username version";
+    file format home host hostname hosts interval lang length level limit locale method mode module name namespace network path \
+    policy port ports project provider region required size timeout timezone ttl type tz user username version volume";
 
 /// Whether the name of a header or variable ends like that of a credential; `TOKEN_TTL` does not.
 fn ends_like_credential(name: &str) -> bool {
