@@ -29,6 +29,7 @@ body.jsonrpc = "2.0"
 body.id = 0
 body.method = "initialize"
 body.params = { protocolVersion = "2025-06-18", capabilities = {}, clientInfo = { name = "tally", version = "1" } }
+stream.last = '"result"'
 capture.session = "header('mcp-session-id')"
 [[load.login]]
 request = "POST /mcp"
