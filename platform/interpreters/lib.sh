@@ -16,7 +16,7 @@ die() {
 # require_tools: ends the build with the names of the Debian packages that are missing.
 require_tools() {
   local need missing=()
-  for need in clang:clang wasm-ld:lld llvm-ar:llvm make:make xz:xz-utils python3.11:python3.11 esbuild:esbuild; do
+  for need in clang:clang wasm-ld:lld llvm-ar:llvm make:make xz:xz-utils python3.11:python3.11 esbuild:esbuild npm:npm; do
     command -v "${need%:*}" >/dev/null || missing+=("${need#*:}")
   done
   [ -d /usr/lib/wasm32-wasi ] || missing+=(wasi-libc)
@@ -25,8 +25,14 @@ require_tools() {
 }
 
 # download PATH FILE: fetches a file of Debian's archive from the mirror that apt uses, with apt's proxy settings.
+# The path `npm/NAME-VERSION.tgz` is a package of npm's registry.
 download() {
-  local mirror
+  local mirror package=${1#npm/}
+  if [ "$package" != "$1" ]; then
+    package=${package%.tgz}
+    npm pack --silent --pack-destination "$(dirname "$2")" "${package%-*}@${package##*-}" || die "cannot fetch $package. Download it to $2"
+    return
+  fi
   # shellcheck disable=SC2016 # apt's own variables
   mirror=$(apt-get indextargets --format '$(ORIGIN) $(COMPONENT) $(LABEL) $(REPO_URI)' 'Created-By: Packages' 2>/dev/null |
     awk '$1 == "Debian" && $2 == "main" && $3 == "Debian" && !found++ { print $4 }') || true

@@ -242,6 +242,19 @@ export default (how) => {
         expected = run("node", "--input-type=module", "-e", 'import f from "./web.mjs"; console.log(JSON.stringify(await f()))')
         self.assertEqual(json.loads(calc("a")), json.loads(expected))
 
+    def test_generated_inputs_agree_with_node(self):
+        deploy("generated.mjs", (ROOT / "tests/functions/handlers-generated.mjs").read_text())
+        for topic in ("bigint", "dates", "urls", "json", "patterns"):
+            with self.subTest(topic):
+                script = f'import f from "./generated.mjs"; console.log(JSON.stringify(f("{topic}")))'
+                expected = run("env", "TZ=UTC", "node", "--input-type=module", "-e", script)
+                self.assertEqual(json.loads(calc(topic)), json.loads(expected))
+
+    def test_the_headers_of_a_response_describe_its_bytes(self):
+        self.deploy('export default () => new Response("hello", { headers: { "content-length": "99", "content-encoding": "gzip" } });', "--http")
+        response = request("GET", "/fn/f")
+        self.assertEqual((response.status, response.body, response.headers["Content-Encoding"]), (200, b"hello", None))
+
 
 class Python(BothLanguages, InNewDirectory):
     extension = "py"

@@ -33,7 +33,9 @@ function toResponse(result, entry) {
 export function writeResponse(result, entry) {
   const { status, headers, body } = toResponse(result, entry);
   let head = `Status: ${status}\r\n`;
-  for (const [name, value] of headers) if (name !== "status") head += `${name}: ${value}\r\n`;
+  // As in Workers, the runtime says how long a body is. Workers would also compress text that is labelled so; here it is sent as it is.
+  const isIgnored = (name) => name === "status" || (name === "content-length" && body) || (name === "content-encoding" && body?.isText);
+  for (const [name, value] of headers) if (!isIgnored(name)) head += `${name}: ${value}\r\n`;
   host.output(encode(`${head}\r\n`));
   if (body) host.output(body.bytes);
 }

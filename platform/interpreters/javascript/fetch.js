@@ -74,8 +74,9 @@ export class Headers {
 
 /** What `body` gives in place of a stream. It can be passed on to a new message, or read with `for await`. */
 class Content {
-  constructor(bytes) {
+  constructor(bytes, isText = false) {
     this.bytes = bytes;
+    this.isText = isText;
   }
 
   async *[Symbol.asyncIterator]() {
@@ -96,7 +97,7 @@ class Message {
     if (body instanceof Content) this.body = body;
     else if (isBinary(body)) this.body = new Content(bytesOf(body).slice());
     else {
-      this.body = new Content(encode(String(body)));
+      this.body = new Content(encode(String(body)), true);
       const type = body instanceof URLSearchParams ? "application/x-www-form-urlencoded" : "text/plain";
       if (!this.headers.has("content-type")) this.headers.set("content-type", `${type};charset=UTF-8`);
     }

@@ -14,6 +14,7 @@ import "core-js/modules/web.url-search-params.delete.js";
 import "core-js/modules/web.url-search-params.has.js";
 import "core-js/modules/web.url-search-params.size.js";
 
+import "./bigint.js";
 import { readEnvironment, readRequest, writeResponse } from "./cgi.js";
 import { console, framesOf, inspect } from "./console.js";
 import { crypto, CryptoKey } from "./crypto.js";

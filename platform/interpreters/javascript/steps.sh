@@ -6,6 +6,9 @@ quickjs() {
   # WASI has no threads, computed goto or setjmp.h, of which QuickJS uses nothing. Its switch for Emscripten would also turn off
   # the stack check, and the accounting that starts the garbage collector.
   sed -i -e '/^#define CONFIG_ATOMICS/d' -e 's/^#define DIRECT_DISPATCH  1/#define DIRECT_DISPATCH 0/' -e '/<setjmp.h>/d' quickjs.c dtoa.c
+  # In `2024-03-08 11:19:10-07:00`, the parser of dates would skip the offset's sign as a separator.
+  sed -i "s/^                has_time = TRUE;\$/& if (sp[p] == '-') continue;/" quickjs.c
+  grep -q "has_time = TRUE; if" quickjs.c
   "${WASI_CC[@]}" -O2 -fwrapv -DNDEBUG -D_GNU_SOURCE -DCONFIG_VERSION="\"$(cat VERSION)\"" -include malloc.h \
     -c quickjs.c cutils.c dtoa.c libregexp.c libunicode.c
 }
@@ -16,12 +19,15 @@ bearssl() {
 }
 
 core_js() {
-  unpack pool/main/n/node-core-js/node-core-js_3.33.2.orig.tar.gz 142c0abeb0db10d5c3cf25343c266b40a92b6636806c4f52518fa02fe9b1c630
+  # Debian's version decodes some escapes of a query twice.
+  unpack npm/core-js-3.52.0.tgz 89c9671b6e954f3abece10cea601ddb8e27a8e0f5df5dcee7be7436f8341780e
 }
 
 javascript() {
   link_reactor $((352 << 10)) -O2 -Wall -Werror -I"$HERE" -isystem ../quickjs -isystem ../bearssl/inc \
     "$HERE"/{guest.c,javascript/*.c} ../{quickjs,bearssl}/*.o
-  NODE_PATH=$CACHE/core_js/packages esbuild "$HERE/javascript/runtime.js" --bundle --minify-whitespace --target=es2022 --outfile=lib/runtime.js
+  mkdir packages
+  ln -s ../../core_js packages/core-js
+  NODE_PATH=$PWD/packages esbuild "$HERE/javascript/runtime.js" --bundle --minify-whitespace --target=es2022 --outfile=lib/runtime.js
   licenses QuickJS ../quickjs/LICENSE BearSSL ../bearssl/LICENSE.txt core-js ../core_js/LICENSE
 }
