@@ -42,7 +42,9 @@ if [[ " $* " != *" --dry-run="[cs]* ]]; then
     exit 5
   fi
 
-  if grep -q 111122223333 <<<"$manifests"; then
+  # The example account must not replace that of an installation, and `tally` would wait in vain for its images.
+  image=$(kubectl --context "$context" --namespace tally-system get deployment gateway --ignore-not-found --output 'jsonpath={..image}')
+  if grep -q 111122223333 <<<"$manifests" && [[ -n $stop || ( -n $image && $image != 111122223333* ) ]]; then
     echo "error: nothing was applied, because $overlay still names the example account 111122223333:" \
       "fill in yours as deploy/eks/README.md says, and give \`tally\` that copy in TALLY_DEPLOY_DIR" >&2
     exit 5
