@@ -227,3 +227,21 @@ fn a_server_whose_main_thread_has_exited_is_killed_and_stopped() {
         }
     }
 }
+
+#[test]
+fn down_ends_the_processes_of_a_dead_run_and_no_others() {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    let sleep = |variable| {
+        // No process has this id: it is above the kernel's limit.
+        let mut command = Command::new("sleep");
+        command.arg("120").env(variable, "4194305").spawn().unwrap()
+    };
+    let (mut leftover, mut bystander) = (sleep("TALLY_KEEPER"), sleep("OTHER"));
+    Sandbox::new().tally(&["down"]).expect(0);
+
+    assert_eq!(leftover.wait().unwrap().signal(), Some(9));
+    assert!(bystander.try_wait().unwrap().is_none());
+    bystander.kill().unwrap();
+    bystander.wait().unwrap();
+}

@@ -264,6 +264,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn an_upload_behind_stalled_ones_is_refused_in_time() {
+        let limits = Limits {
+            body_timeout: Duration::from_millis(20),
+            ..Limits::default()
+        };
+        let permits = Semaphore::new(1);
+        let stalled = await_turn(&limits, &permits).await.unwrap();
+        let refusal = await_turn(&limits, &permits).await.unwrap_err();
+        let status = axum::response::IntoResponse::into_response(refusal).status();
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+
+        drop(stalled);
+        assert!(await_turn(&limits, &permits).await.is_ok());
+    }
+
+    #[tokio::test]
     async fn a_body_without_a_length_is_measured_and_stays_whole() {
         let (limits, headers) = (Limits::default(), HeaderMap::new());
         for chunks in 0..6 {
