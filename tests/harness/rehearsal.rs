@@ -1,7 +1,8 @@
 //! What a check is seen to do before the load, over real sockets. Generated APIs test the rules themselves.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 
@@ -447,5 +448,55 @@ fn an_id_from_the_service_needs_a_mark_that_keeps_coming_back() {
                 1
             );
         }
+    }
+}
+
+#[test]
+fn what_an_earlier_run_left_after_its_last_step_proves_no_write() {
+    let put = |value: &str| {
+        format!(
+            "{{ effect = 'write', set.v = '{value}', request = 'PUT /{{{{ n }}}}', body = '{{{{ v }}}}' }}"
+        )
+    };
+    let (first, last) = (put("{{ text(12) }}"), put("done"));
+    let rest = format!(
+        "iterations = 3\nsteps = [{first}, {last}]{}",
+        check("n", "body == v")
+    );
+    let server = store();
+    run(&Sandbox::new(), &server, &rest, UNHURRIED).expect_of_run(0);
+    let again = run(&Sandbox::new(), &server, &rest, UNHURRIED).expect(3);
+    says(&again, "before anything was written");
+}
+
+/// Assigns ids from 1. Unless it `stores`, it only acknowledges, and keeps serving what `items` has.
+fn serial_store(items: &Arc<Mutex<Vec<String>>>, stores: bool) -> MockServer {
+    let (items, last_id) = (Arc::clone(items), AtomicUsize::new(0));
+    MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, path, body), mut items) = (parts(request), items.lock().unwrap());
+        if method == "POST" {
+            items.extend(stores.then(|| body.to_owned()));
+            let id = last_id.fetch_add(1, Ordering::Relaxed) + 1;
+            return reply(200, &json!({ "id": id }).to_string());
+        }
+        let item = path[1..]
+            .parse()
+            .ok()
+            .and_then(|id: usize| items.get(id.checked_sub(1)?));
+        item.map_or_else(|| reply(404, ""), |body| reply(200, body))
+    })
+}
+
+#[test]
+fn a_number_under_an_assigned_id_may_be_that_of_an_earlier_run() {
+    for (tag, correct) in [("plain", 3), ("{{ id }}", 0)] {
+        let rest = format!(
+            "iterations = 3\nsteps = [{{ effect = 'write', request = 'POST /', \
+             body = {{ qty = '{{{{ n }}}}', tag = '{tag}' }}, capture.note = \"json('$.id')\" }}]{}",
+            check("note", "json('$.qty') == n")
+        );
+        let items = Arc::default();
+        run(&Sandbox::new(), &serial_store(&items, true), &rest, UNHURRIED).expect_of_run(correct);
+        run(&Sandbox::new(), &serial_store(&items, false), &rest, UNHURRIED).expect(3);
     }
 }

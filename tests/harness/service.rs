@@ -79,7 +79,7 @@ fn captured_ids_are_read_back() {
             let number = request.rsplit('#').next().unwrap_or_default();
             match line.strip_prefix("GET /links/k%2F") {
                 // The server has lost one of the links.
-                Some(rest) if rest.starts_with("7 ") => response("404 Not Found", "", b""),
+                Some(rest) if rest.starts_with("7~") => response("404 Not Found", "", b""),
                 Some(rest) => {
                     let number = rest.split(' ').next().unwrap_or_default();
                     response("200 OK", "", format!("{{\"to\":\"#{number}\"}}").as_bytes())
@@ -99,7 +99,7 @@ fn captured_ids_are_read_back() {
             "version = 1\nname = \"links\"\nphases = {{ warmup = \"0s\", measure = \"1s\", drain = \"5s\" }}\n\
              [target]\nurl = \"http://{address}\"\n\
              [[load]]\nname = \"make\"\npattern = \"constant\"\nrate = \"20/s\"\n[[load.steps]]\neffect = \"write\"\nrequest = \"POST /links\"\n\
-             body = \"#{{{{ n }}}}\"\ncapture.code = \"json('$.code')\"\n\
+             body = \"#{{{{ n }}}}~{{{{ id }}}}\"\ncapture.code = \"json('$.code')\"\n\
              [[check]]\nname = \"kept\"\nwhen = \"after\"\nrequest = \"GET /links/{{{{ code }}}}\"\n\
              that = \"status == 200 && json('$.to') contains n\"\n"
         );

@@ -23,6 +23,8 @@ pub(crate) struct Sources {
     pub(super) assignments: Vec<(Name, Vec<Name>)>,
     /// The variables that steps capture, each with whether its step has an `effect`.
     pub(super) captures: Vec<(Name, bool)>,
+    /// The service starts without data, so no earlier run has sent it the same numbers.
+    pub(super) starts_empty: bool,
 }
 
 impl Sources {
@@ -75,8 +77,8 @@ impl Sources {
         if has_mark(key) {
             Identity::Marked
         } else if self.with_sources(all.clone()).iter().any(is_assigned) {
-            // No earlier run has an item under a key that was assigned in this one, so `n` is as good as a mark.
-            let compares_mark = has_mark(compared) || has_number(compared);
+            // A service that stores nothing may assign the ids of an earlier run again, whose items have the same numbers.
+            let compares_mark = has_mark(compared) || (self.starts_empty && has_number(compared));
             Identity::Assigned { compares_mark }
         } else if has_mark(compared) {
             Identity::Marked

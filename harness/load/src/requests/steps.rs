@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 
 use tally_clients::{Options, StreamEnd};
 use tally_config::{COUNTERS, Group, Plan, Scenario, Service, Step, Url};
+use tally_history::InitialState;
 use tally_request::{
     BoundCheck, Cell, CellType, CookieJar, Name, ParseError, Request, Scope, Template, Values, url_decode,
 };
@@ -24,6 +25,7 @@ use super::program::{Instruction, Program};
 use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::body_files::searchable;
+use crate::contract::initial_state;
 use crate::credential_names::is_credential_name;
 use crate::inputs::Input;
 use crate::protocol::PreparedRequest;
@@ -251,7 +253,7 @@ pub(super) fn bind(
         ..scope
     };
     let mut scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
-    let sources = scenario.sources();
+    let sources = scenario.sources(service);
     scenario.note_what_steps_send(&input.requests, service, &scope, &sources);
 
     for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
@@ -403,8 +405,16 @@ impl BoundScenario {
         }
     }
 
+    /// Whether `session` has all variables that `assignment` is made of.
+    pub(crate) fn has_values_for(&self, assignment: &Assignment, session: &Session) -> bool {
+        let mut variables = self.names.iter().zip(&session.variables);
+        !variables.any(|(name, value)| {
+            value.kind() == CellType::Unset && assignment.names.contains(&Name::Variable(name.clone()))
+        })
+    }
+
     /// What the variables of an iteration are made of.
-    fn sources(&self) -> Sources {
+    fn sources(&self, service: &Service) -> Sources {
         let name = |variable: usize| Name::Variable(self.names[variable].clone());
         let iteration = self.spec.login.end..self.spec.teardown;
         let instructions =
@@ -422,6 +432,7 @@ impl BoundScenario {
         Sources {
             assignments: (assignments.map(|set| (name(set.variable), set.names.clone()))).collect(),
             captures: captures.collect(),
+            starts_empty: initial_state(service) == InitialState::Empty,
         }
     }
 

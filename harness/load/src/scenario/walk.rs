@@ -14,6 +14,7 @@ use tally_trial::TrialError;
 
 use super::cursor::{Cursor, Pauses, Stop};
 use super::step::Steps;
+use crate::requests::program::Instruction;
 use crate::requests::{RequestPosition, Session};
 use crate::transport::Transport;
 
@@ -109,6 +110,35 @@ impl<'a> Walk<'a> {
 
     pub(crate) fn adopt_login(&mut self, login: &Session) {
         self.steps.scenario.adopt_login(&mut self.session, login);
+    }
+
+    /// The session as each later assignment of the iteration would leave it, if all ran in the order of the file. Nothing is
+    /// sent, so an assignment that needs a captured value is left out.
+    pub(crate) fn later_sessions(&self, step: usize) -> Vec<Session> {
+        let (steps, program) = (self.steps, &self.steps.scenario.program);
+        let instructions = program.instructions[program.iteration_start..program.teardown_start].iter();
+        let later =
+            instructions.skip_while(|it| !matches!(it, Instruction::Send(sent) if sent.contains(&step)));
+        let sets = later.flat_map(|instruction| match instruction {
+            Instruction::Set(set) => vec![&set[..]],
+            Instruction::Send(sent) => {
+                let later = sent.clone().filter(|later| *later > step);
+                later.map(|later| &steps.scenario.steps[later].set[..]).collect()
+            }
+            _ => Vec::new(),
+        });
+
+        let mut session = self.session.clone();
+        let mut sessions = Vec::new();
+        for set in sets.filter(|set| !set.is_empty()) {
+            for assignment in set {
+                if steps.scenario.has_values_for(assignment, &session) {
+                    steps.assign(std::slice::from_ref(assignment), &mut session);
+                }
+            }
+            sessions.push(session.clone());
+        }
+        sessions
     }
 
     /// Advances to the next request. Think times are skipped, except in a loop that polls for a condition.

@@ -11,6 +11,7 @@ use super::item::Item;
 use crate::empty_reply::Empty;
 use crate::outcome;
 use crate::read_back::Pace;
+use crate::read_back::claims::key;
 use crate::read_back::control::demands_absence;
 use crate::requests::{Identity, RequestPosition, Session};
 use crate::scenario::Steps;
@@ -20,6 +21,15 @@ use crate::scenario::walk::{Place, Walk};
 const MAX_KEYS: u64 = 10_000;
 /// How many numbers are read for a load whose length depends on the service.
 const UNPLANNED_KEYS: u64 = 100;
+
+/// An iteration of the load whose item can be read before it is written.
+struct PlannedKey {
+    position: RequestPosition,
+    /// The values of its first request.
+    first: Session,
+    /// The values that later steps will write to the same item. An earlier run has left the last of them.
+    later: Vec<Session>,
+}
 
 impl Rehearsal<'_> {
     /// Notes a doubt in the table of each check that already holds for a planned key. Only the checks are tried whose keys have a
@@ -37,8 +47,8 @@ impl Rehearsal<'_> {
             }
 
             let keys = self.planned_keys(index, has_number);
-            let wants_absence = |(_, session): &(_, Session)| {
-                table.fails_for_old_item || demands_absence(load, check, &session.values(&load.rows))
+            let wants_absence = |planned: &PlannedKey| {
+                table.fails_for_old_item || demands_absence(load, check, &planned.first.values(&load.rows))
             };
             if keys.first().is_none_or(wants_absence) {
                 continue;
@@ -46,14 +56,18 @@ impl Rehearsal<'_> {
             let old_item = std::cell::Cell::new(None);
             reader.transport.send(
                 keys.len(),
-                &|index, bytes| check.request.write(&keys[index].1.values(&load.rows), bytes),
+                &|index, bytes| check.request.write(&keys[index].first.values(&load.rows), bytes),
                 Pace::ALONE,
                 &mut |reply| {
-                    let (position, session) = &keys[reply.sent.n as usize];
-                    reader.record_read(check, *position, reply);
-                    let (found, _) = outcome::found(check, reply, &session.values(&load.rows), None);
-                    if found == Found::Kept && Empty::of(&check.request, reply).is_none() {
-                        old_item.set(old_item.get().or(Some(position.n)));
+                    let planned = &keys[reply.sent.n as usize];
+                    reader.record_read(check, planned.position, reply);
+                    let holds = |session: &Session| {
+                        outcome::found(check, reply, &session.values(&load.rows), None).0 == Found::Kept
+                    };
+                    if Empty::of(&check.request, reply).is_none()
+                        && (holds(&planned.first) || planned.later.iter().any(holds))
+                    {
+                        old_item.set(old_item.get().or(Some(planned.position.n)));
                     }
                 },
                 &|| old_item.get().is_some() || reader.cx.is_cancelled(),
@@ -73,7 +87,7 @@ impl Rehearsal<'_> {
     }
 
     /// The values of the planned iterations, as far as they name an item for the check with this index.
-    fn planned_keys(&self, check: usize, has_number: bool) -> Vec<(RequestPosition, Session)> {
+    fn planned_keys(&self, check: usize, has_number: bool) -> Vec<PlannedKey> {
         let (reader, load) = (self.reader, self.load);
         let count = match load.planned_iterations {
             0 if has_number => UNPLANNED_KEYS,
@@ -96,18 +110,24 @@ impl Rehearsal<'_> {
                 ordinal: ordinal as u32,
                 n: ordinal as u32,
             };
-            let (step, session) = match Steps::of(reader.loads, self.load_index) {
-                None => (0, reader.loads.values(position, Session::of_request)),
+            let (step, mut later, first) = match Steps::of(reader.loads, self.load_index) {
+                None => (0, Vec::new(), reader.loads.values(position, Session::of_request)),
                 Some(steps) => {
                     let mut walk = Walk::of_iteration(steps, self.login.clone()?, position, BTreeMap::new());
                     let Place::Step(step) = walk.next(reader.transport, reader.cx) else {
                         return None;
                     };
-                    (step, walk.session)
+                    (step, walk.later_sessions(step), walk.session)
                 }
             };
             let item = Item::new(reader, position, None, self.timeout);
-            (self.witnesses[check].knows_key(&item, step, &session)).then_some((position, session))
+            let witness = &self.witnesses[check];
+            later.retain(|session| key(witness.check, session) == key(witness.check, &first));
+            (witness.knows_key(&item, step, &first)).then_some(PlannedKey {
+                position,
+                first,
+                later,
+            })
         });
         keys.collect()
     }

@@ -102,7 +102,7 @@ impl Form {
         };
         let mut text = format!(
             "version = 1\nname = 'case'\nseed = {seed}\nphases.measure = '{millis}ms'\n\
-             [[program]]\nname = 'store'\n{count}\ncommand = ['store', '{{{{ port }}}}']\n[target]\nprogram = 'store'\n{protocol}\n\
+             [[program]]\nname = 'store'\n{count}\ncommand = ['store', '{{{{ port }}}}', '{{{{ folder }}}}']\n[target]\nprogram = 'store'\n{protocol}\n\
              [[load]]\nname = 'write'\nrate = '{rate}/s'\n{write}\n"
         );
 
