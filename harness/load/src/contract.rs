@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use tally_config::{Experiment, Feature, Plan, Program, Service, has_placeholder};
+use tally_config::{Experiment, Plan, Service, has_placeholder};
 use tally_core::{DiskFault, Moment, Primitive};
-use tally_history::{Contract, FaultRecord, InitialState};
-use tally_request::{Name, Template};
+use tally_history::{Contract, FaultRecord};
 
+use crate::initial_state::initial_state;
 use crate::requests::contracts;
 
 /// The contract of a trial, as far as the experiment decides it.
@@ -56,21 +56,4 @@ pub fn startup_fault(experiment: &Experiment) -> Option<&str> {
         power_loss.strikes_during(Moment::Startup)
     });
     found.map(|fault| fault.name.as_str())
-}
-
-/// What may be assumed about the service's data before the first request.
-pub(crate) fn initial_state(service: &Service) -> InitialState {
-    let mut placeholders = service
-        .programs
-        .iter()
-        .flat_map(Program::templates)
-        .flat_map(Template::names);
-    if !service.kind().has(Feature::FreshStart) {
-        InitialState::Unknown
-    } else if placeholders.any(|name| *name == Name::Folder) {
-        // A program is given `{{ folder }}`, the new data directory.
-        InitialState::Empty
-    } else {
-        InitialState::PresumedEmpty
-    }
 }

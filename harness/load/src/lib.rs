@@ -12,6 +12,7 @@ mod credential_names;
 pub mod driver;
 mod early_expiry;
 mod empty_reply;
+mod initial_state;
 mod inputs;
 mod jars;
 mod keep_trying;

@@ -4,7 +4,7 @@ use tally_config::{Experiment, Plan, Service};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
-use crate::contract::initial_state;
+use crate::initial_state::initial_state;
 use crate::model::{ModelLoad, refuse_read_backs};
 use crate::requests::BoundLoads;
 use crate::{inputs, scope};
