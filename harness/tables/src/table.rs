@@ -350,8 +350,11 @@ impl Table {
                 is_below_gap |= records.is_below_empty_line();
                 let is_decoration = (self.record.len() == 1 && is_frame(&self.record[0]))
                     || (self.is_drawn && is_rule(self.record.iter()));
-                let is_blank =
-                    self.record.iter().all(is_empty) && self.quoted_lengths.iter().all(|length| *length == 0);
+                // In a table of one column, `""` is how a writer tells an empty value from an empty line.
+                let is_quoted_value = self.headers.len() == 1 && self.quoted_lengths.len() == 1;
+                let is_blank = !is_quoted_value
+                    && self.record.iter().all(is_empty)
+                    && self.quoted_lengths.iter().all(|length| *length == 0);
                 if is_blank || (is_decoration && self.quoted_lengths.is_empty()) {
                     is_below_gap = true;
                     continue;

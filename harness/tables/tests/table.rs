@@ -296,6 +296,14 @@ fn blanks_within_quotes_belong_to_the_cell() {
 }
 
 #[test]
+fn an_empty_value_of_the_only_column_is_a_row() {
+    for end in ["\n", "\r\n"] {
+        let rows = read("term\n\"\"\nx\n\n\"\"\ny\n\"\"".replace('\n', end)).unwrap();
+        assert_eq!(fields(&rows), [[""], ["x"], [""], ["y"], [""]]);
+    }
+}
+
+#[test]
 fn the_width_of_a_table_is_limited() {
     let names = |count| (0..count).map(|column| format!("c{column}"));
     let header = |count| names(count).collect::<Vec<_>>().join(",");
