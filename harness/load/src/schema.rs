@@ -125,19 +125,18 @@ fn compile_source(service: &Service, proto: &Proto) -> Result<Vec<u8>, Error> {
     let folders: Vec<_> = enclosing_folders
         .chain(proto.folders.iter().map(|folder| service.folder.join(folder)))
         .collect();
-    let attempt = |positions| compile_with(Sources::new(folders.clone(), positions), &file);
-    // The second attempt fails too, but says in which line.
-    attempt(Positions::Dropped).or_else(|error| {
-        attempt(if error.is_file_not_found() {
-            Positions::WithSource
-        } else {
-            Positions::Kept
-        })
+    let sources = |positions| Sources::new(folders.clone(), positions);
+    let mut compiler = Compiler::with_file_resolver(sources(Positions::Dropped));
+    descriptors(&mut compiler, &file).or_else(|error| {
+        match sources(Positions::Kept).locate(&error, compiler.descriptor_pool()) {
+            Some(located) => Err(located),
+            // An error in an import statement. This attempt fails too, but says in which line.
+            None => descriptors(&mut Compiler::with_file_resolver(sources(Positions::Kept)), &file),
+        }
     })
 }
 
-fn compile_with(resolver: impl FileResolver + 'static, file: &Path) -> Result<Vec<u8>, Error> {
-    let mut compiler = Compiler::with_file_resolver(resolver);
+fn descriptors(compiler: &mut Compiler, file: &Path) -> Result<Vec<u8>, Error> {
     compiler.open_file(file)?;
     // Not `encode_file_descriptor_set`, which goes through reflection and takes many times the memory.
     Ok(compiler.descriptor_pool().encode_to_vec())
@@ -160,8 +159,8 @@ fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
         name: name.to_owned(),
         text,
     };
-    let set =
-        compile_with(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
+    let set = descriptors(&mut Compiler::with_file_resolver(resolver), Path::new(name))
+        .map_err(|error| TrialError::Setup(format!("{error:?}")))?;
     Schema::decode(&set).map_err(|error| TrialError::Setup(error.to_string()))
 }
 

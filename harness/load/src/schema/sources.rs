@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use protox::Error;
 use protox::file::{File, FileResolver, GoogleFileResolver};
+use protox::prost_reflect::DescriptorPool;
 use protox::prost_reflect::prost::Message as _;
 use protox::prost_reflect::prost_types::FileDescriptorProto;
 use tally_request::SchemaSize;
@@ -16,8 +17,6 @@ const MAX_SOURCE_BYTES: u64 = 16 << 20;
 /// Whether the compiler gets the position of each definition. Its errors need them, but they take most of its memory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Positions {
-    /// With the source, which the compiler scans once for each error, though only the line of a missing import needs it.
-    WithSource,
     Kept,
     Dropped,
 }
@@ -38,6 +37,23 @@ impl Sources {
             bytes_read: Cell::default(),
             size: RefCell::default(),
         }
+    }
+
+    /// `error` with its line, if it is about a definition. `imports` has the files that were compiled before it.
+    ///
+    /// The compiler searches all positions for each error, which takes square time. So it gets only the position of the first.
+    pub(super) fn locate(&self, error: &Error, mut imports: DescriptorPool) -> Option<Error> {
+        let mut descriptor = FileDescriptorProto::from(self.open_file(error.file()?).ok()?);
+        let mut positions = descriptor.source_code_info.take()?;
+        let first = imports.add_file_descriptor_proto(descriptor.clone()).err()?;
+        if first.to_string() != error.to_string() {
+            return None;
+        }
+        positions
+            .location
+            .retain(|location| first.path() == Some(&location.path));
+        descriptor.source_code_info = Some(positions);
+        Some(imports.add_file_descriptor_proto(descriptor).err()?.into())
     }
 
     fn read(&self, name: &str, path: &Path) -> Result<String, Error> {
@@ -64,11 +80,9 @@ impl FileResolver for Sources {
             return GoogleFileResolver::new().open_file(name);
         };
         let mut file = File::from_source(name, &self.read(name, &path)?)?;
-        if self.positions != Positions::WithSource {
+        if self.positions == Positions::Dropped {
             let mut descriptor = FileDescriptorProto::from(file);
-            if self.positions == Positions::Dropped {
-                descriptor.source_code_info = None;
-            }
+            descriptor.source_code_info = None;
             file = descriptor.into();
         }
         let encoded = file.file_descriptor_proto().encode_to_vec();
@@ -104,6 +118,23 @@ fn refusal(why: &impl ToString) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_first_of_many_errors_gets_its_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let messages = (0..50).map(|n| format!("message M{n} {{ Money price = 1; }}\n"));
+        let text = "syntax = \"proto3\";\n".to_owned() + &messages.collect::<String>();
+        std::fs::write(folder.path().join("s.proto"), text).unwrap();
+        let sources = |positions| Sources::new(vec![folder.path().to_owned()], positions);
+
+        let mut compiler = protox::Compiler::with_file_resolver(sources(Positions::Dropped));
+        let error = compiler.open_file("s.proto").map(drop).unwrap_err();
+        let located = sources(Positions::Kept).locate(&error, compiler.descriptor_pool());
+        assert_eq!(
+            format!("{:?}", located.unwrap()),
+            "s.proto:2:14: name 'Money' is not defined"
+        );
+    }
 
     #[test]
     fn the_limit_covers_all_sources_together() {
