@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Peak memory and disk space of long runs against Redis, beside the estimates of `--dry-run`. Prints a Markdown table.
+"""Peak memory and disk space of long runs against Redis, beside the disk space that `--dry-run` estimates. Prints a Markdown table.
 
 A high rate stands in for a long time. Each write sets one bit, so that Redis itself stays small.
 """
@@ -95,7 +95,7 @@ def main():
     parser.add_argument("--out", type=Path, help="a folder in which the runs stay")
     args = parser.parse_args()
 
-    print("| load | requests | verdict | memory, MB (estimate) | record | temporary files |\n|---|--:|---|--:|--:|--:|")
+    print("| load | requests | verdict | memory, MB | record (estimate) | temporary files |\n|---|--:|---|--:|--:|--:|")
     for case in args.cases:
         load, rate, seconds = case.split(":")
         with tempfile.TemporaryDirectory() as name:
@@ -106,11 +106,11 @@ def main():
                 text = HEAD.format(seconds=seconds, rate=rate, period=int(seconds) * 210) + LOADS[load]
             (folder / "soak.toml").write_text(text)
             planned = subprocess.check_output([args.tally, "run", "soak.toml", "--dry-run"], cwd=folder, text=True)
-            verdict, sizes = measure(args.tally, folder)
+            verdict, (memory, *sizes) = measure(args.tally, folder)
 
         estimates = map(int, re.findall(r"(\d+) MB", planned))
         cells = [f"{size:,.0f} ({estimate:,})" for size, estimate in zip(sizes, estimates, strict=True)]
-        print(f"| {load} | {int(rate) * int(seconds):,} | {verdict} |", " | ".join(cells), "|", flush=True)
+        print(f"| {load} | {int(rate) * int(seconds):,} | {verdict} | {memory:,.0f} |", " | ".join(cells), "|", flush=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-//! Estimates the memory and disk space of a trial of a service. `tests/benchmarks/soak.py` compares them with real runs.
+//! Estimates the disk space of a trial of a service. `tests/benchmarks/soak.py` compares it with real runs.
 //!
 //! A read-back reads an acknowledged write again to check that it was kept. A model is a data type, such as a queue,
 //! whose history of operations is checked for consistency.
@@ -6,16 +6,6 @@
 use tally_consistency::AnyModel;
 
 use crate::{Load, Plan, RequestSpec, Service};
-
-/// Bytes of memory: for any run, for each of its seconds, and for each operation or transaction that a model checks.
-const BASE_MEMORY: f64 = 60e6;
-const MEMORY_PER_SECOND: f64 = 3e3;
-const MEMORY_PER_OPERATION: f64 = 250.0;
-const MEMORY_PER_TRANSACTION: f64 = 850.0;
-
-/// The read-back works in batches, so its memory grows with the writes only until those are full.
-const READ_BACK_MEMORY_PER_WRITE: f64 = 70.0;
-const MAX_READ_BACK_MEMORY: f64 = 65e6;
 
 /// Bytes in the run directory: for each second, request, read-back, and operation or transaction of a model.
 const RECORD_PER_SECOND: f64 = 3e3;
@@ -29,10 +19,9 @@ const SCRATCH_PER_ROW: f64 = 56.0;
 const SCRATCH_PER_WRITE_OR_READ: f64 = 24.0;
 const SCRATCH_PER_ITEM_CHANGE: f64 = 400.0;
 
-/// The bytes that a trial needs in memory, in the run directory (`record`) and in temporary files (`scratch`).
+/// The bytes that a trial needs in the run directory (`record`) and in temporary files (`scratch`).
 #[derive(Clone, Copy, Default)]
 struct Needs {
-    memory: f64,
     record: f64,
     scratch: f64,
 }
@@ -48,11 +37,10 @@ impl Needs {
         self.scratch += (requests + iteration_rows) * SCRATCH_PER_ROW;
 
         if let Some(model) = &spec.model {
-            let (memory, record) = match model.model {
-                AnyModel::Append(_) => (MEMORY_PER_TRANSACTION, RECORD_PER_TRANSACTION),
-                _ => (MEMORY_PER_OPERATION, RECORD_PER_OPERATION),
+            let record = match model.model {
+                AnyModel::Append(_) => RECORD_PER_TRANSACTION,
+                _ => RECORD_PER_OPERATION,
             };
-            self.memory += requests * memory;
             self.record += requests * record;
         }
 
@@ -62,7 +50,6 @@ impl Needs {
                 scenario.steps.iter().filter(|step| step.effect.is_some()).count()
             });
             let writes = iterations * writes_per_iteration as f64;
-            self.memory += (writes * READ_BACK_MEMORY_PER_WRITE).min(MAX_READ_BACK_MEMORY);
             self.record += writes * read_backs_per_write * RECORD_PER_READ_BACK;
             let item_bytes = if scenario.is_some() {
                 SCRATCH_PER_ITEM_CHANGE
@@ -74,9 +61,8 @@ impl Needs {
     }
 
     fn describe(self) -> String {
-        let [memory, record, scratch] =
-            [self.memory, self.record, self.scratch].map(|bytes| (bytes / 1e6).ceil());
-        format!("about {memory} MB of memory, {record} MB for the record and {scratch} MB of temporary files")
+        let [record, scratch] = [self.record, self.scratch].map(|bytes| (bytes / 1e6).ceil());
+        format!("about {record} MB for the record and {scratch} MB of temporary files")
     }
 }
 
@@ -84,7 +70,6 @@ impl Needs {
 pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String {
     let seconds = plan.measure_end() as f64 / 1e9;
     let mut fixed_needs = Needs {
-        memory: BASE_MEMORY + seconds * MEMORY_PER_SECOND,
         record: seconds * RECORD_PER_SECOND,
         scratch: 0.0,
     };
