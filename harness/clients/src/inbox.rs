@@ -73,6 +73,11 @@ impl Inbox {
         self.cursor = 0;
     }
 
+    /// Whether the last poll found anything.
+    pub(crate) const fn had_events(&self) -> bool {
+        self.filled > 0
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.cursor == self.filled
     }

@@ -177,10 +177,8 @@ impl Response {
     /// The value of the header of this name, in whatever case. The values of several lines are joined with `, ` (RFC 9110,
     /// section 5.3); [`Response::headers`] has them one by one.
     pub fn header(&self, name: &str) -> Option<&str> {
-        let mut named = self
-            .headers()
-            .filter(|(found, _)| found.eq_ignore_ascii_case(name));
-        let (_, first) = named.next()?;
+        let mut named = self.values_of(name);
+        let first = named.next()?;
         if named.next().is_none() {
             return Some(first);
         }
@@ -195,6 +193,20 @@ impl Response {
             combined
         });
         combined.get(&name.to_ascii_lowercase()).map(String::as_str)
+    }
+
+    /// The value of each line of a header. Faster than [`Response::headers`], as it splits no other line.
+    fn values_of<'a, 'n>(&'a self, name: &'n str) -> impl Iterator<Item = &'a str> + use<'a, 'n> {
+        let head = self.head();
+        memchr::memchr_iter(b'\n', head).filter_map(move |at| {
+            let (found, rest) = head[at + 1..].split_at_checked(name.len())?;
+            if !found.eq_ignore_ascii_case(name.as_bytes()) {
+                return None;
+            }
+            let line = &rest[..memchr::memchr(b'\n', rest).unwrap_or(rest.len())];
+            let value = line.trim_ascii_start().strip_prefix(b":")?;
+            Some(std::str::from_utf8(value).ok()?.trim())
+        })
     }
 
     /// All headers in the order in which they came.
@@ -231,16 +243,9 @@ impl Response {
             .downcast_ref()
     }
 
-    /// The values of its `Set-Cookie` headers. Faster than [`Response::headers`], since scenarios ask every response.
+    /// The values of its `Set-Cookie` headers.
     pub fn set_cookies(&self) -> impl Iterator<Item = &str> {
-        let head = &self.bytes[..self.body_start];
-        memchr::memchr_iter(b'\n', head).filter_map(move |at| {
-            let (name, rest) = head[at + 1..].split_at_checked("set-cookie:".len())?;
-            if !name.eq_ignore_ascii_case(b"set-cookie:") {
-                return None;
-            }
-            Some(std::str::from_utf8(rest).ok()?.lines().next()?.trim())
-        })
+        self.values_of("set-cookie")
     }
 
     /// The first field of this name that followed the body of an HTTP/2 response, in whatever case. It is no header: RFC 9110, section 6.5.1,

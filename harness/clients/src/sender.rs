@@ -303,6 +303,11 @@ impl<'a> Sender<'a> {
         if is_short_sleep && self.may_defer_reads() {
             return IdleWait::SleepThrough(next_send);
         }
+        if let Some(gathering) = self.gathering_ns().filter(|_| inbox.had_events())
+            && now + gathering < next_send
+        {
+            return IdleWait::SleepThrough(now + gathering);
+        }
         if now < next_housekeeping && next_housekeeping + COARSE_SLEEP_SLACK_NS < next_send {
             return IdleWait::CoarseSleep(next_housekeeping);
         }
@@ -323,6 +328,12 @@ impl<'a> Sender<'a> {
             && !self.supply.is_scripted()
             && self.pool.connecting == 0
             && self.can_send()
+    }
+
+    /// For how long responses may gather. In an open loop they wait for the next send instead.
+    fn gathering_ns(&self) -> Option<u64> {
+        let may_gather = self.options.mode != Loop::Open && self.pool.connecting == 0;
+        self.urgency.gathering_ns(self.in_flight).filter(|_| may_gather)
     }
 
     /// Reads what arrived during [`IdleWait::SleepThrough`]. Call it before sending, or connections with an unread

@@ -139,16 +139,19 @@ impl Scanner {
     pub(super) fn scan(&mut self, input: &[u8], now: u64) -> usize {
         self.latest_input_ns = now;
         let mut used = 0;
-        for piece in input.split_inclusive(|byte| matches!(byte, b'\r' | b'\n')) {
-            if self.events.has_reached_end {
-                break;
-            }
+        while used < input.len() && !self.events.has_reached_end {
+            let rest = &input[used..];
+            let piece = memchr::memchr2(b'\r', b'\n', rest).map_or(rest, |end| &rest[..=end]);
             used += piece.len();
 
             let follows_carriage_return =
                 std::mem::replace(&mut self.follows_carriage_return, piece.ends_with(b"\r"));
             match piece {
                 b"\n" if follows_carriage_return => {}
+                // Unless the end is a text, it is enough to know that there is data.
+                [b'd', b'a', b't', b'a', b':', .., b'\r' | b'\n'] if self.only_counts() => {
+                    self.has_data = true;
+                }
                 [line @ .., b'\r' | b'\n'] => {
                     self.pending.extend_from_slice(line);
                     self.end_line(now);
@@ -157,6 +160,13 @@ impl Scanner {
             }
         }
         used
+    }
+
+    /// Whether the next byte begins a line of a server-sent event whose text is not needed.
+    fn only_counts(&self) -> bool {
+        self.syntax == StreamSyntax::ServerSentEvents
+            && self.end.last.is_none()
+            && self.line_start == self.pending.len()
     }
 
     /// Ends the wait for the next event, because it came or the client gave up, and updates the longest gap.

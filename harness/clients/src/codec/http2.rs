@@ -1,6 +1,8 @@
 //! HTTP/2 (RFC 9113) from the `h2` crate, polled over an in-memory pipe: the engine keeps the sockets and the timing, and no
 //! async runtime is involved.
 
+mod head;
+
 use std::collections::VecDeque;
 use std::io;
 use std::pin::{Pin, pin};
@@ -11,11 +13,11 @@ use std::task::{Context, Poll, Wake, Waker, ready};
 use bytes::Bytes;
 use h2::client::{Builder, Connection, ResponseFuture, SendRequest};
 use h2::{Reason, RecvStream, SendStream};
+use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use self::head::Heads;
 use super::body::Incoming;
 use super::decompressor::Coding;
 use super::events::{StreamEnd, StreamSyntax};
@@ -28,15 +30,6 @@ const MAX_WINDOW_BYTES: u32 = 0x7fff_ffff;
 /// The length of a frame header.
 const FRAME_HEADER_BYTES: usize = 9;
 const DATA_FRAME_TYPE: u8 = 0;
-/// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
-const CONNECTION_HEADERS: [&str; 6] = [
-    "connection",
-    "keep-alive",
-    "proxy-connection",
-    "transfer-encoding",
-    "upgrade",
-    "http2-settings",
-];
 
 /// One connection, with any number of requests in flight.
 #[derive(Debug)]
@@ -50,6 +43,7 @@ pub(super) struct Http2 {
     streams: VecDeque<Stream>,
     capacity: usize,
     frame_filter: FrameFilter,
+    heads: Heads,
 }
 
 impl Http2 {
@@ -77,6 +71,7 @@ impl Http2 {
             streams: VecDeque::new(),
             capacity: 1,
             frame_filter: FrameFilter::default(),
+            heads: Heads::new(link.is_secure),
         }
     }
 
@@ -129,8 +124,8 @@ impl Codec for Http2 {
         out: &mut Vec<u8>,
     ) -> Result<&'a [Bytes], &'static str> {
         const UNSENDABLE: &str = "the request cannot be sent over HTTP/2";
-        let (head, body) = parse_http1_request(request, self.link.is_secure).ok_or(UNSENDABLE)?;
-        let pieces = std::iter::once(body).chain(shared.iter().cloned());
+        let (head, body) = self.heads.split(request).ok_or(UNSENDABLE)?;
+        let pieces = std::iter::once(Bytes::copy_from_slice(body)).chain(shared.iter().cloned());
         let mut pieces = pieces.filter(|piece| !piece.is_empty()).peekable();
         let has_upload = pieces.peek().is_some();
         let (response, mut upload) = self
@@ -363,55 +358,6 @@ fn write_fields(fields: &HeaderMap, out: &mut Vec<u8>) {
             out.extend_from_slice(part);
         }
     }
-}
-
-/// The head and body of a request in HTTP/1.1 format.
-fn parse_http1_request(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
-    // One copy, which the path, the header values and the body share.
-    let request = Bytes::copy_from_slice(request);
-    let mut fields = [const { std::mem::MaybeUninit::uninit() }; 128];
-    let mut parsed = httparse::Request::new(&mut []);
-    let httparse::Status::Complete(length) = parsed.parse_with_uninit_headers(&request, &mut fields).ok()?
-    else {
-        return None;
-    };
-
-    let mut head = Request::new(());
-    *head.method_mut() = Method::from_bytes(parsed.method?.as_bytes()).ok()?;
-
-    let path = parsed.path?;
-    let shared = PathAndQuery::from_maybe_shared(request.slice_ref(path.as_bytes()));
-    // `http` rejects these characters, which RFC 3986 does not allow either.
-    let parse_escaped = |_| {
-        path.replace('<', "%3C")
-            .replace('>', "%3E")
-            .replace('`', "%60")
-            .replace('"', "%22")
-            .parse()
-    };
-    let mut uri = http::uri::Parts::default();
-    uri.path_and_query = Some(shared.or_else(parse_escaped).ok()?);
-
-    for field in parsed.headers.iter() {
-        let name = HeaderName::from_bytes(field.name.as_bytes()).ok()?;
-        let value = request.slice_ref(field.value);
-        match name.as_str() {
-            "host" => {
-                uri.scheme = Some(if is_secure { Scheme::HTTPS } else { Scheme::HTTP });
-                uri.authority = Some(Authority::from_maybe_shared(value).ok()?);
-            }
-            // HTTP/2 allows `TE` only with this value (section 8.2.2).
-            "te" if value != "trailers" => {}
-            name if CONNECTION_HEADERS.contains(&name) => {}
-            _ => {
-                let value = HeaderValue::from_maybe_shared(value).ok()?;
-                head.headers_mut().append(name, value);
-            }
-        }
-    }
-
-    *head.uri_mut() = Uri::from_parts(uri).ok()?;
-    Some((head, request.slice(length..)))
 }
 
 /// Removes DATA frames without payload or flags from the input. They are valid and mean nothing, but `h2` takes more than 100 on

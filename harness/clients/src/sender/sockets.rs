@@ -200,6 +200,7 @@ impl Sender<'_> {
         };
         if let Err(error) = self.pool.slots[slot as usize].flush() {
             self.urgency.require_prompt_reads();
+            self.urgency.on_partial_transfer();
             if error.kind() != ErrorKind::WouldBlock {
                 // The server may have responded and closed before it had read the whole request.
                 self.read(slot, EventFlags::HUP);
@@ -323,6 +324,7 @@ impl Sender<'_> {
             let first_byte = *connection.in_flight[index].first_byte_at.get_or_insert(arrived);
             if event == Event::Partial {
                 connection.in_flight[index].last_progress = now;
+                self.urgency.on_partial_transfer();
                 continue;
             }
 
