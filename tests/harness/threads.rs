@@ -68,3 +68,37 @@ fn three_threads_send_what_one_sends_and_find_a_loss() {
         assert!(done.out.contains("1 lost"), "{load}\n{}", done.out);
     }
 }
+
+#[test]
+fn large_responses_are_checked_like_small_ones() {
+    let _turn = service_turn();
+    for padding in [0, 20_000] {
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let word = if request.contains("7 HTTP") {
+                "session-0123456789"
+            } else {
+                "ok"
+            };
+            let body = format!("{word} {}", "x".repeat(padding));
+            response(
+                "200 OK",
+                "Set-Cookie: visit=session-0123456789\r\n",
+                body.as_bytes(),
+            )
+        });
+        let text = format!(
+            "version = 1\nname = 'shop'\nphases = {{ warmup = '0s', measure = '9s' }}\ntarget.url = 'http://{}'\n\
+             [[load]]\nname = 'read'\nusers = 4\niterations = 40\nrequest = 'GET /{{{{ n }}}}'\ncheck = \"body contains 'ok '\"\n",
+            server.address
+        );
+        let sandbox = Sandbox::new();
+        let done = sandbox
+            .tally(&["run", &sandbox.write("shop.toml", &text)])
+            .expect(1);
+        let said = done.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(
+            said.contains("36 of 40 requests succeeded") && !said.contains("0123456789"),
+            "{said}"
+        );
+    }
+}

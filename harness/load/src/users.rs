@@ -13,6 +13,7 @@ mod outbox;
 mod single;
 mod start;
 mod status;
+mod unchecked;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -22,10 +23,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tally_base::nanos;
 use tally_clients::{
-    Control, Exchange, Hop, LoadError, Loop, Options, Report, Response, Script, Source as _,
+    Control, Exchange, Hop, LoadError, Loop, Options, Report, Response, Script, Sent, Source as _,
 };
 use tally_config::{Arrival, Connect, Generated, MAX_USERS, Think};
-use tally_history::Iteration;
+use tally_history::{Ending, Iteration};
 use tally_request::Random;
 use tally_workloads::Stream;
 
@@ -37,6 +38,7 @@ pub(crate) use behavior::{Behavior, LANES, Next, Start, Turn};
 use outbox::Outbox;
 pub(crate) use single::Single;
 pub(crate) use status::{active, status};
+use unchecked::Unchecked;
 
 /// The nanoseconds that an iteration without a request takes at least, so that such iterations cannot occupy the sending thread.
 const MIN_IDLE_NS: u64 = 1_000_000;
@@ -52,7 +54,7 @@ pub(crate) fn run(
     control: &Control,
     on_complete: &(dyn Fn(Completed) + Sync),
 ) -> Result<Report, LoadError> {
-    Outbox::with(on_complete, |outbox| {
+    Outbox::with(requests.loads, on_complete, |outbox| {
         let mut users = Users::new(requests, load, think, behavior, outbox);
         let report = tally_clients::run_script(options, &mut users, control)?;
         for turn in users.users.iter().filter_map(|user| user.turn) {
@@ -75,7 +77,7 @@ pub(crate) fn run_with(
     on_complete: &(dyn Fn(Completed) + Sync),
     send: impl FnOnce(&mut dyn Script),
 ) {
-    Outbox::with(on_complete, |outbox| {
+    Outbox::with(requests.loads, on_complete, |outbox| {
         send(&mut Users::new(requests, load, think, behavior, outbox));
     });
 }
@@ -392,6 +394,41 @@ impl<'a> Users<'a> {
                 .up_to(nanos(max.saturating_sub(min)))
     }
 
+    /// When the request after `sent` is due. Without a pause, that is when the response has been read, not when it arrived.
+    /// Otherwise Tally's delay in reading it would count as the next request's latency.
+    fn due_after(&mut self, user: u32, think: Option<Think>, sent: &Sent) -> u64 {
+        match self.draw_pause(user, think) {
+            0 => sent.resolved_ns(),
+            pause => sent.last_byte_ns.saturating_add(pause),
+        }
+    }
+
+    /// Ends the iteration whose `last` request is resolved, and returns what the history keeps of it.
+    fn finish_iteration(
+        &mut self,
+        turn: Turn,
+        last: &Sent,
+        pause_end: u64,
+        ending: Ending,
+    ) -> Option<Iteration> {
+        let began = self.users[turn.user as usize].began;
+        let free_at = self.end_iteration(turn.user, pause_end);
+        if self.bound.connect == Connect::PerIteration || !self.users[turn.user as usize].is_active {
+            self.departed = Some(turn.user);
+        }
+        let ended = if self.is_open_loop {
+            last.last_byte_ns
+        } else {
+            free_at
+        };
+        self.bound.records_iterations.then_some(Iteration {
+            user: turn.global_user,
+            began,
+            took: ended.saturating_sub(began),
+            ending,
+        })
+    }
+
     /// Ends an iteration whose last pause is over at `pause_end`. Returns when the user of a closed loop is free for the next.
     fn end_iteration(&mut self, user: u32, pause_end: u64) -> u64 {
         let state = &mut self.users[user as usize];
@@ -565,16 +602,8 @@ impl Script for Users<'_> {
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
         let (user, lane) = self.user_and_lane(id);
-        let now = exchange.sent.last_byte_ns;
-        // Without a pause, the next request is due when this response has been read, not when it arrived. Otherwise Tally's
-        // delay in reading it would count as the next request's latency.
-        let due_without_pause = exchange.sent.resolved_ns();
-        let User {
-            turn: Some(mut turn),
-            began,
-            ..
-        } = self.users[user as usize]
-        else {
+        let sent = &exchange.sent;
+        let Some(mut turn) = self.users[user as usize].turn else {
             unreachable!("the user has a request in flight")
         };
         if self.lane_bits > 0 {
@@ -584,7 +613,7 @@ impl Script for Users<'_> {
         }
 
         if self.requests.overtime.is_some_and(Overtime::is_decided) {
-            self.end_overtime(now);
+            self.end_overtime(sent.last_byte_ns);
         }
 
         if let Some(observer) = &self.requests.loads.observer {
@@ -593,34 +622,33 @@ impl Script for Users<'_> {
         let partial = self.partial.remove(&id);
         self.behavior
             .observe((user, lane), request, &exchange, partial.as_ref());
+        if let Some(bytes) = Unchecked::size(&exchange).filter(|_| self.outbox.takes_unchecked())
+            && let Some(cookies) = self.behavior.defer_checks(user)
+        {
+            let due = self.due_after(user, None, sent);
+            let unchecked = Unchecked {
+                position: turn.position,
+                iteration: self.finish_iteration(turn, sent, due, Ending::Completed),
+                exchange,
+                cookies,
+            };
+            return self.outbox.push_unchecked(unchecked, bytes);
+        }
+
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {
             Next::AwaitOtherLanes => {}
-            Next::ParallelStep => self.due_queue.push(Reverse((due_without_pause, id))),
+            Next::ParallelStep => self.due_queue.push(Reverse((sent.resolved_ns(), id))),
             Next::Step(think) | Next::End(think) => {
-                let due = match self.draw_pause(user, think) {
-                    0 => due_without_pause,
-                    pause => now.saturating_add(pause),
-                };
+                let due = self.due_after(user, think, sent);
                 let has_more_steps = matches!(next, Next::Step(_));
                 if has_more_steps && due < self.drain_end {
                     self.due_queue.push(Reverse((due, self.first_lane_id(user))));
                 } else {
                     let done = &mut completed.record.done;
                     let ending = self.behavior.ending(user, has_more_steps, done);
-                    let free_at = self.end_iteration(user, due);
-                    if self.bound.connect == Connect::PerIteration || !self.users[user as usize].is_active {
-                        self.departed = Some(user);
-                    }
-                    let ended = if self.is_open_loop { now } else { free_at };
-                    let took = ended.saturating_sub(began);
-                    done.iteration = self.bound.records_iterations.then_some(Iteration {
-                        user: turn.global_user,
-                        began,
-                        took,
-                        ending,
-                    });
+                    done.iteration = self.finish_iteration(turn, sent, due, ending);
                 }
             }
         }

@@ -55,6 +55,15 @@ pub(crate) enum Next {
     AwaitOtherLanes,
 }
 
+/// How an iteration ends that has no other request than `only`.
+pub(super) fn ending_after(only: &Completion) -> Ending {
+    if only.outcome == Outcome::Ok {
+        Ending::Completed
+    } else {
+        Ending::Failed
+    }
+}
+
 /// What the users of one load send. It runs on the sending thread.
 pub(crate) trait Behavior: Send {
     /// Whether a user ever sends requests in parallel.
@@ -111,6 +120,12 @@ pub(crate) trait Behavior: Send {
     ) {
     }
 
+    /// If every response ends an iteration, whatever its checks say, another thread may apply them in place of [`Self::complete`].
+    /// Then this returns the user's cookies, which that thread must mask.
+    fn defer_checks(&self, _user: u32) -> Option<Vec<String>> {
+        None
+    }
+
     /// Decides the outcome of the request, and what follows.
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next);
 
@@ -123,11 +138,7 @@ pub(crate) trait Behavior: Send {
     /// Classifies the user's iteration for the history, given its `last` request. `is_cut_off` says that the trial leaves
     /// no time for the next request.
     fn ending(&mut self, _user: u32, _is_cut_off: bool, last: &mut Completion) -> Ending {
-        if last.outcome == Outcome::Ok {
-            Ending::Completed
-        } else {
-            Ending::Failed
-        }
+        ending_after(last)
     }
 
     /// Releases what the user kept for its iteration, which is over or was cut off.

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use tally_clients::{Exchange, Hop, RedirectCookies as _, Response};
 use tally_request::Values;
-use tally_secrets::with_issued;
 
 use super::behavior::{Behavior, Next, Start, Turn};
+use super::unchecked;
 use crate::jars::Jars;
-use crate::outcome::{Completed, complete};
+use crate::outcome::Completed;
 use crate::requests::BoundLoads;
 use crate::trace::Entry;
 
@@ -31,6 +31,10 @@ impl<'a> Single<'a> {
             is_open_loop,
             cookies: Vec::new(),
         }
+    }
+
+    fn cookie_values(&self, user: u32) -> Vec<String> {
+        self.cookies[user as usize].values().map(str::to_owned).collect()
     }
 
     fn trace_exchange(&self, request: &[u8], response: Option<&Response>) {
@@ -101,29 +105,13 @@ impl Behavior for Single<'_> {
         );
     }
 
-    fn complete(&mut self, Turn { position, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let mut record = complete(self.loads, position, exchange);
-        let jars = &self.cookies[user as usize];
-        if record.done.transcript.is_some() && jars.values().next().is_some() {
-            // The transcript or the reason may quote a cookie, so build the record again with the cookies masked.
-            let secrets = jars.values().map(str::to_owned).collect();
-            record = with_issued(secrets, || {
-                let mut record = complete(self.loads, position, exchange);
-                record.done.reason = record
-                    .done
-                    .reason
-                    .map(|reason| tally_secrets::mask(&reason).into_owned());
-                record
-            });
-        }
+    fn defer_checks(&self, user: u32) -> Option<Vec<String>> {
+        // A trace pairs each result with the exchange that it saw last.
+        self.loads.trace.is_none().then(|| self.cookie_values(user))
+    }
 
-        let completed = Completed {
-            position,
-            record,
-            new_connections: exchange.sent.new_connections,
-            cured_login_age: None,
-            reply_form: None,
-        };
+    fn complete(&mut self, Turn { position, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
+        let completed = unchecked::check(self.loads, position, exchange, || self.cookie_values(user));
         self.trace_result(&completed, exchange);
         (completed, Next::End(None))
     }
