@@ -134,6 +134,23 @@ that = "success_rate > 50% && success_rate < 100%""#;
 }
 
 #[test]
+fn a_page_of_text_is_no_empty_register() {
+    let load = r#"users = 2
+think = "2ms"
+model = "register"
+keys = 1
+read = { request = "/{{ key }}", value = "regex('data.: ([0-9]+)')" }
+write = { request = "PUT /{{ key }}", body = "{{ value }}" }"#;
+    // The second reply is that of an empty key, and so shows a loss.
+    for (page, code) in [("<h1>Down for maintenance</h1>", 3), (r#"{"data": null}"#, 4)] {
+        let server = store(page, |method, count| {
+            method == "GET" && count > 20 && count % 5 == 0
+        });
+        run(&Sandbox::new(), &server, load, &[]).expect_of_run(code);
+    }
+}
+
+#[test]
 fn the_condition_cannot_depend_on_a_request() {
     let server = store(GRAPHQL, |_, _| false);
     let done = read_back(&server, WRITES, &["--set", "target.error=body != id"]).expect(2);

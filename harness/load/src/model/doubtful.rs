@@ -1,7 +1,7 @@
 //! Finds the replies to a model's operations that look like results, but may be errors.
 //!
 //! A write may have been refused if replies to its operation differ in [form](crate::requests::reply_forms), and no read has
-//! returned the value of a write that got its form. A read in which `value` finds nothing may be an error if it has other
+//! returned the value of a write that got its form. A read in which `value` finds nothing may be an error if it has text or other
 //! fields in its place, or fields that no reply with a value had, unless the first key that was read before its first write got that form too. Other protocols than HTTP have statuses for
 //! their errors, and `error` or `applied` settles the question.
 //!
@@ -130,13 +130,13 @@ impl Replies {
             // An empty list has a shorter path than its elements, and a null than the fields of an object.
             let is_new =
                 |path: &String| path.starts_with("$.") && !known.iter().any(|other| other.starts_with(path));
-            let has_other_fields = || {
+            let has_other_content = || {
                 request.decode(response, Duration::ZERO, |view| {
-                    extractors.meets_other_fields(view)
+                    extractors.meets_other_content(view)
                 })
             };
             is_empty
-                && (has_other_fields() == Ok(true)
+                && (has_other_content() == Ok(true)
                     || (*samples > 0 && form(request, exchange).keys().any(is_new)))
         } else {
             true

@@ -66,10 +66,12 @@ impl Extractors {
         self.applied.is_some()
     }
 
-    /// Whether the response lacks a field that `value` reads, and has others in its place.
-    pub(super) fn meets_other_fields(&self, view: &ResponseView<'_>) -> bool {
+    /// Whether a response in which `value` finds nothing has something else: other fields, or text such as an error page.
+    pub(super) fn meets_other_content(&self, view: &ResponseView<'_>) -> bool {
         let mut fields = self.value.iter().flat_map(BoundCheck::fields);
-        fields.any(|field| matches!(field.presence(view), Presence::Other { .. }))
+        let is_text = view.json().is_none_or(Value::is_string)
+            && !view.text().trim_matches(['"', ' ', '\r', '\n']).is_empty();
+        is_text || fields.any(|field| matches!(field.presence(view), Presence::Other { .. }))
     }
 }
 
