@@ -62,6 +62,10 @@ pub enum Resource {
     OneCpu,
     /// A program was runnable and got no CPU, although some were idle.
     CpuWait,
+    /// The CPU quota of a container or pod.
+    CpuLimit,
+    /// The memory limit of a container or pod.
+    Memory,
     /// The disk.
     Disk,
     /// Tally.

@@ -219,7 +219,7 @@ impl Timeline {
             started: trial.started,
             ..Self::until(
                 Some(trial),
-                last_sample_at.max(trial.summary.seconds.len() as f64),
+                last_sample_at.max(trial.summary.seconds.len().max(trial.summary.errors_seen.len()) as f64),
             )
         }
     }

@@ -102,6 +102,11 @@ impl std::fmt::Display for Event {
     }
 }
 
+/// The message about a program's exit without the last lines of its log, which follow it.
+pub fn without_log_lines(message: &str) -> &str {
+    message.split("; its last lines").next().unwrap_or(message)
+}
+
 impl IncidentKind {
     pub(crate) const fn name(self) -> &'static str {
         match self {

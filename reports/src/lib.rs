@@ -46,7 +46,7 @@ pub use format::junit::{JunitFound, JunitSuite, junit};
 pub use format::markdown::{comparison_markdown, markdown, to_markdown};
 pub use format::text::{comparison_text, grid, screen, text, to_text};
 pub use format::{FORMATS, Format, MeasuredRun, Options};
-pub use incident::{Event, EventKind, Incident, IncidentKind};
+pub use incident::{Event, EventKind, Incident, IncidentKind, without_log_lines};
 pub use metric::{ComparedMetric, Difference, Estimate, MetricResult, Significance, Unit};
 pub use phrase::describe_fault;
 pub use plugin::{Plugins, Sections, Slot, Subject};

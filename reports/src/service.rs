@@ -209,7 +209,7 @@ pub fn checker_lines(doc: &mut Document, findings: &Correctness) {
 
 const fn tone_and_word(validity: Validity) -> (Tone, &'static str) {
     match validity {
-        Validity::Valid => (Tone::Good, "valid"),
+        Validity::Valid => (Tone::Good, "held"),
         Validity::Violated => (Tone::Bad, "violated"),
         Validity::CannotTell => (Tone::Doubtful, "cannot tell"),
     }

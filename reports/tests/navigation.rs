@@ -60,7 +60,7 @@ fn a_reader_follows_the_navigation_and_reads_a_chart() {
     ] {
         assert_eq!(
             seen(frame, "opens"),
-            "expectations; warnings (1); timeline; endpoints"
+            "timeline; expectations; warnings (1); endpoints"
         );
         assert_eq!(seen(frame, "overview"), seen(frame, "opens"));
         assert_eq!(seen(frame, "latency"), "latency");

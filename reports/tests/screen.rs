@@ -70,7 +70,7 @@ fn long_lists_are_cut_and_keep_what_went_wrong() {
     assert!(text.lines().count() <= 40, "{text}");
     for part in [
         "p99(latency) < 150ms",
-        "unverified pause-worker",
+        "? injected pause-worker",
         "lost: request 412",
         "49 more faults",
         "47 more warnings",

@@ -368,5 +368,5 @@ fn a_driver_is_struck_during_its_start() {
     let done = sandbox
         .tally(&["run", &file, "--set", "phases.measure=2s"])
         .expect_of_run(0);
-    assert!(done.out.contains(" verified early"), "{}", done.out);
+    assert!(done.out.contains(" injected early"), "{}", done.out);
 }

@@ -142,7 +142,7 @@ fn the_driver_template_runs() {
     sandbox.tally(&["init", "new", "--template", "driver"]).expect(0);
     says(
         &sandbox.tally(&["run", "new/driver.toml"]).expect_of_run(0),
-        "valid durability",
+        "held durability",
     );
 }
 

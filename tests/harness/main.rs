@@ -72,6 +72,7 @@ mod results;
 mod round_trip;
 mod routing;
 mod scenarios;
+mod scrapes;
 #[path = "../support/script.rs"]
 mod script;
 mod secrets;
@@ -90,6 +91,7 @@ mod threads;
 mod users;
 mod validity;
 mod verdicts;
+mod visibility;
 mod wire;
 
 /// A second of load on a platform without replicas: the smallest whole run.

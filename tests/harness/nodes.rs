@@ -68,7 +68,7 @@ fn the_load_follows_a_switchover_among_urls_and_names_each_host() {
     let step = "[[fault]]\nname = 'switch'\nkind = 'step'\nprogram = 'node-2'\ndo = 'POST /promote'\nproof = 'GET /leader'\nat = '1s'";
     let said = run(&format!("{HEAD}{WRITES}{target}{step}"), 0);
     assert!(
-        said.contains("on `node-2`, `proof` holds") && said.contains(" verified switch"),
+        said.contains("on `node-2`, `proof` holds") && said.contains(" injected switch"),
         "{said}"
     );
     for (node, was_leader) in nodes.iter().zip([false, true, true]) {
@@ -165,7 +165,7 @@ fn a_step_without_proof_is_not_called_verified() {
     let step = "[[fault]]\nname = 'Idle'\nkind = 'step'\nrole = 'leader'\ndo = 'GET /leader'\nat = '1s'";
     let said = run(&format!("{HEAD}{WRITES}{}{step}", store(None).1), 0);
     assert!(
-        said.contains("? ran Idle") && !said.contains("verified"),
+        said.contains("? ran Idle") && !said.contains("injected Idle"),
         "{said}"
     );
 }

@@ -47,7 +47,7 @@ fn a_loss_is_shown_with_its_node_and_its_fault() {
     for part in [
         "UNSAFE  Safety was violated",
         "lost: request 0",
-        "verified crash",
+        "injected crash",
         "`db-1`",
     ] {
         assert!(short.contains(part), "{part}\n{short}");

@@ -193,7 +193,11 @@ impl<'a> Trial<'a> {
         });
         let (count, name) = counts.min_by_key(|(count, _)| *count)?;
         Some(Coverage::required(
-            format!("writes read back across `{name}`"),
+            if spans.len() > 1 {
+                format!("writes read back across the least tested fault, `{name}`")
+            } else {
+                format!("writes read back across `{name}`")
+            },
             count,
             remedy,
         ))

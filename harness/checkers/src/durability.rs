@@ -31,6 +31,9 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     }))
 }
 
+/// The situation in the coverage that counts the writes of which no read could show a loss.
+pub const REPLACED_WRITES: &str = "writes that were replaced or deleted before a read could find them";
+
 #[derive(Debug, Default)]
 struct Durability {
     ledger: Ledger,
@@ -40,6 +43,8 @@ struct Durability {
     first_acknowledged_by_load: BTreeMap<usize, u64>,
     reads: u64,
     misses: u64,
+    /// The reads that met an outage.
+    unserved_reads: u64,
     /// The sets of faults that reads are attributed to, each with its index.
     suspects: BTreeMap<Vec<String>, u32>,
     /// The negative controls: read-backs of items that were never written, which a working check must miss.
@@ -368,6 +373,7 @@ impl Durability {
 
         self.reads += 1;
         self.misses += u64::from(read.found.is_miss());
+        self.unserved_reads += u64::from(read.outage.is_some());
         self.ledger.add_read(
             read.n as u32,
             Read {
@@ -389,7 +395,7 @@ impl Durability {
             .iter()
             .filter(|control| control.found != Found::Kept);
         let mut coverage = vec![Coverage::required(
-            "reads of an item that was never written",
+            "self-tests in which the check noticed a missing item",
             working_controls.count() as u64,
             "let the run finish",
         )];
@@ -422,10 +428,7 @@ impl Durability {
             .filter_map(|(index, _)| self.unknown.get(&index))
             .sum();
         let unproven = [
-            (
-                "writes that were replaced or deleted before a read could find them",
-                replaced,
-            ),
+            (REPLACED_WRITES, replaced),
             (
                 "steps in which no check saw a change",
                 self.uncovered.idle_steps(),
@@ -493,7 +496,11 @@ impl Durability {
                     self.writes,
                     first.unwrap_or_default()
                 ),
-                "check the read-back request, and let the run finish",
+                if self.unserved_reads >= unread.count {
+                    "the service did not serve these reads: find out why first"
+                } else {
+                    "check the read-back request, and let the run finish"
+                },
             ));
         }
 

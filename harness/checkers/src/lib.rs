@@ -33,6 +33,7 @@ mod shards;
 
 pub use availability::AVAILABILITY;
 pub use checker::{AuditLimit, Checker, DEFAULT_AUDIT, OpLines, Options, Trial, quoted, step};
+pub use durability::REPLACED_WRITES;
 pub use export::{Exported, exports};
 pub use finding::{EXAMPLES, Example, Finding};
 pub use model::{check_history, model_example, model_result};

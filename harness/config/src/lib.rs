@@ -78,7 +78,7 @@ pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::program::{PortName, PortNames, RestartPolicy};
 pub use service::{
     Block, Branch, COUNTERS, Capture, Connect, Effect, Flow, Group, MAX_PASSES, Millionths, Repeat, Scenario,
-    Step, Stream,
+    Scrape, Selector, Step, Stream,
 };
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, REHEARSED_ITERATIONS,

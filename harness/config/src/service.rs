@@ -14,6 +14,7 @@ mod route;
 mod running;
 mod runtime;
 mod scenario;
+mod scrape;
 mod structured;
 mod target;
 mod url;
@@ -44,6 +45,8 @@ pub use runtime::{Managed, Runtime};
 pub use scenario::{
     Block, Branch, Capture, Effect, Flow, Group, MAX_PASSES, Millionths, Repeat, Scenario, Step, Stream,
 };
+pub use scrape::{Scrape, Selector};
+pub(crate) use scrape::{ScrapeKeys, read_scrapes};
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
 pub use variables::COUNTERS;
@@ -110,6 +113,9 @@ pub struct Service {
     /// The checks of responses and the read-backs, in the order of the file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ServiceCheck>,
+    /// The endpoints of its own metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scrapes: Vec<Scrape>,
     /// The directory of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
@@ -243,6 +249,7 @@ impl Service {
             proto: None,
             loads: Vec::new(),
             checks: Vec::new(),
+            scrapes: Vec::new(),
             folder: PathBuf::new(),
             originals: Vec::new(),
             outside_base_path: None,

@@ -14,6 +14,7 @@ mod failover;
 mod gaps;
 mod groups;
 mod interval;
+mod observed;
 mod pace;
 mod parts;
 mod recovery;
@@ -23,6 +24,7 @@ mod values;
 mod waiting;
 
 pub use distribution::Distribution;
+pub use observed::Observations;
 pub use parts::Part;
 
 use hdrhistogram::Histogram;
@@ -39,10 +41,12 @@ use crate::op::{Cause, Outcome, RequestRecord};
 use crate::plugin::{Measurements, Plugin};
 use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
 use crate::row::{End, Row, with_requests_in_flight};
+use crate::scrape::{SCRAPES, Scrapes};
 use crate::selection::Selection;
 use crate::summary::{Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
 use crate::trial::TrialReader;
 use crate::usage::{self, ProgramUsage};
+use crate::visibility::{SampledWrite, VISIBILITY};
 use crate::window::{self, Window};
 use crate::workload::WorkloadSummary;
 
@@ -61,6 +65,8 @@ pub struct Analysis {
     carriers: Vec<Carriers>,
     roles: Vec<RolePeriod>,
     programs: Vec<ProgramUsage>,
+    scrapes: Scrapes,
+    sampled_writes: Vec<SampledWrite>,
     /// Whether the history ends in a partly written frame.
     torn: bool,
     faults: Vec<FaultRecord>,
@@ -107,6 +113,8 @@ impl Analysis {
             carriers: trial.document(CARRIERS)?.unwrap_or_default(),
             roles: failover::periods(trial.roles()?.0),
             programs: usage::summarize(trial.directory())?,
+            scrapes: Scrapes(trial.lines(SCRAPES)?.0),
+            sampled_writes: trial.lines(VISIBILITY)?.0,
             ..Self::default()
         };
         analysis.users = users::Users::new(trial.directory(), &analysis.classes.contract);
@@ -302,8 +310,16 @@ impl Analysis {
             faults: self.fault_times(Selection::ALL),
             cluster: self.cluster(),
             programs: self.programs.clone(),
+            scraped: self.scrapes.series(),
             ..Summary::default()
         };
+        if summary
+            .seconds
+            .iter()
+            .any(|second| second.refused + second.failed > 0)
+        {
+            summary.errors_seen = self.errors_seen();
+        }
         summary.recovery = self.recovery_coverage(&summary);
         for plugin in &self.plugins {
             plugin.extend_summary(&mut summary);
@@ -412,6 +428,12 @@ impl Analysis {
                 function,
                 window,
             ),
+            _ if let Some((name, _)) = metric.as_custom().filter(|(name, _)| self.scrapes.has(name)) => {
+                self.scrapes.number(function, name, spans)
+            }
+            // The time by which the writes were certainly visible.
+            Source::Visibility => Some(self.observed(selection, function, metric, spans)?.bounds.high)
+                .filter(|nanos| nanos.is_finite()),
             Source::Iterations(_) | Source::Custom(_) | Source::Sampled => {
                 self.sampled_number(selection, function, metric, spans)
             }
@@ -544,6 +566,21 @@ impl Analysis {
                     precision.highest_equivalent(*latency)
                 });
             }
+        });
+        seconds
+    }
+
+    /// For each second, the requests that ended in an error in it. One that timed out was due long before.
+    fn errors_seen(&self) -> Vec<u64> {
+        let mut seconds = Vec::new();
+        self.rows.scan(&[Window::ALWAYS], |row| {
+            if matches!(row.end, End::Answered | End::Undecided) {
+                return;
+            }
+            let second =
+                (row.due().saturating_add(row.waited().unwrap_or(0)) / SECOND).min(LAST_SECOND) as usize;
+            seconds.resize(seconds.len().max(second + 1), 0);
+            seconds[second] += 1;
         });
         seconds
     }

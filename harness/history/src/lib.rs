@@ -26,6 +26,7 @@
 mod aftermath;
 mod analysis;
 mod append;
+mod bounds;
 mod carriers;
 mod cluster;
 mod comparison;
@@ -62,6 +63,7 @@ mod rehearsal;
 mod row;
 mod run;
 mod scaling;
+mod scrape;
 mod seal;
 mod selection;
 mod spill;
@@ -72,6 +74,7 @@ mod trial;
 mod usage;
 mod utilization;
 mod validity;
+mod visibility;
 mod window;
 pub mod window_name;
 mod workload;
@@ -80,7 +83,8 @@ pub use aftermath::{
     Aftermath, CrashTrace, DEAD_NODES, FileLoss, INTERFERENCE, MISSED_DATA_EXTENSION, NO_VOLUME_EXTENSION,
     Shutdown,
 };
-pub use analysis::{Analysis, Distribution, Part};
+pub use analysis::{Analysis, Distribution, Observations, Part};
+pub use bounds::Bounds;
 pub use carriers::{CARRIERS, Carriers};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};
 pub use comparison::{
@@ -127,20 +131,22 @@ pub use rehearsal::{Change, REHEARSAL, Rehearsal, RehearsedRequest};
 pub use row::{End, Row};
 pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
+pub use scrape::{SCRAPES, Scrape};
 pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
 pub use spill::Spill;
 pub use status::{Code, Meaning, Status, StatusName};
 pub use summary::{
-    Breakdown, CheckCounts, Counts, CustomSummary, FaultTimes, Group, Quantiles, Second, Summary,
-    UserSummary, WindowSummary, histogram, histogram_of,
+    Breakdown, CheckCounts, Counts, CustomSummary, FaultTimes, Group, Quantiles, ScrapedSeries, Second,
+    Summary, UserSummary, WindowSummary, histogram, histogram_of,
 };
 pub use tally_secrets::mask;
 pub use time::TrialTime;
 pub use trial::{TrialReader, TrialWriter};
-pub use usage::{ProgramUsage, ThreadUsage, UsageSample};
+pub use usage::{ContainerLimits, ProgramUsage, ThreadUsage, UsageSample};
 pub use utilization::Utilization;
 pub use validity::{Draw, InvalidReason, LOST_AGENTS, TrialValidity, has_enough_samples, independent};
+pub use visibility::{SampledWrite, VISIBILITY};
 pub use window::Window;
 pub use workload::{
     HpaCondition, PROGRAM, PodState, WorkloadFact, WorkloadLine, WorkloadRise, WorkloadStage,

@@ -110,7 +110,9 @@ pub enum Source {
     Iterations(Form),
     /// A duration of each [stream of events](crate::STREAM_SAMPLES) or [group of steps](crate::group_sample), recorded as a sample.
     Sampled,
-    /// The samples that steps take.
+    /// The delays of the [sampled writes](crate::SampledWrite).
+    Visibility,
+    /// The samples that steps or scrapes take.
     Custom(Custom),
     /// The checkers count it over the whole trial.
     Checked,
@@ -205,6 +207,8 @@ metrics! {
         "The time from when a request was due to the first server-sent event of its response.";
     EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
+    TimeToVisible = "time_to_visible", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Visibility,
+        "The time from the acknowledgement of a write until its read-back finds it. If an expectation names it, Tally reads a sample of the writes during the load. It lies between the last read that missed a write and the first that found it.";
     Rss = "rss", ALL_SUBJECTS, DuringTrial, Source::Bytes(Sample::largest_rss),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
     Offered = "offered", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.offered),
@@ -345,7 +349,9 @@ impl Metric {
             | Source::Counted(_)
             | Source::Shutdowns(_)
             | Source::Checked => Form::Counter,
-            Source::Custom(Custom::Durations) | Source::Sampled => Form::Times(DurationOf::Request),
+            Source::Custom(Custom::Durations) | Source::Sampled | Source::Visibility => {
+                Form::Times(DurationOf::Request)
+            }
             Source::Custom(_) => Form::Numbers,
             Source::Plugin(form) | Source::Iterations(form) => form,
         }

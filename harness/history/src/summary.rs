@@ -304,6 +304,17 @@ pub struct FaultTimes {
     pub longest_wait: Option<u64>,
 }
 
+/// One of the service's own metrics over a whole trial.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct ScrapedSeries {
+    /// Its name, without `metric.`.
+    pub name: String,
+    /// The highest value in each second; none in a gap. A value stands until the next scrape.
+    pub per_second: Vec<Option<f64>>,
+    /// How many scrapes failed.
+    pub failed: u64,
+}
+
 /// The summary of a trial.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
@@ -315,6 +326,9 @@ pub struct Summary {
     pub windows: Vec<WindowSummary>,
     /// The whole trial, warm-up included, second by second.
     pub seconds: Vec<Second>,
+    /// For each second, the requests that ended in an error in it. Empty without errors, and in older summaries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors_seen: Vec<u64>,
     /// The faults.
     pub faults: Vec<FaultTimes>,
     /// For a service under faults: the evidence behind the recovery times of its faults and failovers.
@@ -329,6 +343,9 @@ pub struct Summary {
     /// The memory and CPU use of the programs that Tally started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<ProgramUsage>,
+    /// The service's own metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scraped: Vec<ScrapedSeries>,
     /// The fields of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,

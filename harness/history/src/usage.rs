@@ -26,6 +26,22 @@ pub struct UsageSample {
     /// What its threads did.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub threads: ThreadUsage,
+    /// For a container or a pod: how it met its limits.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub limits: ContainerLimits,
+}
+
+/// The limits of a cgroup, and how often it has met them so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContainerLimits {
+    /// The periods of its CPU quota in which it ran.
+    pub periods: u64,
+    /// Those in which it used up the quota, and had to wait for the next.
+    pub throttled_periods: u64,
+    /// The bytes of memory that it may use; 0 without a limit.
+    pub memory: u64,
+    /// How often the kernel had to reclaim memory to keep it below that.
+    pub memory_reclaims: u64,
 }
 
 /// The threads of one program, at one moment.

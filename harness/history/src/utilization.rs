@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::Window;
 use crate::error::Result;
 use crate::trial::TrialReader;
-use crate::usage::{UsageSample, for_each_sample};
+use crate::usage::{ContainerLimits, UsageSample, for_each_sample};
 
 /// What one program used, on average. CPU use is in CPUs, so 1.0 is one of them all the time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -22,6 +22,10 @@ pub struct Utilization {
     pub blocked: f64,
     /// The most resident bytes.
     pub rss: u64,
+    /// The share of the periods of its CPU quota in which it used that up.
+    pub throttled: f64,
+    /// `rss` as a share of its memory limit, if the kernel had to enforce that limit; otherwise 0.
+    pub memory_pressure: f64,
 }
 
 impl Utilization {
@@ -57,10 +61,13 @@ struct Sums {
     runnable: u32,
     blocked: u32,
     rss: u64,
+    /// The increases of the counts, and the latest memory limit.
+    limits: ContainerLimits,
+    previous_limits: ContainerLimits,
 }
 
 impl Sums {
-    const fn new(first: UsageSample) -> Self {
+    fn new(first: UsageSample) -> Self {
         Self {
             samples: 0,
             elapsed: 0,
@@ -69,6 +76,8 @@ impl Sums {
             runnable: 0,
             blocked: 0,
             rss: first.rss,
+            limits: ContainerLimits::default(),
+            previous_limits: first.limits,
             first,
         }
     }
@@ -82,6 +91,16 @@ impl Sums {
         self.runnable += u32::from(sample.threads.runnable > 0);
         self.blocked += u32::from(sample.threads.blocked > 0);
         self.rss = self.rss.max(sample.rss);
+
+        // The counts begin anew when a container is restarted.
+        let (now, before) = (
+            sample.limits,
+            std::mem::replace(&mut self.previous_limits, sample.limits),
+        );
+        self.limits.periods += now.periods.saturating_sub(before.periods);
+        self.limits.throttled_periods += now.throttled_periods.saturating_sub(before.throttled_periods);
+        self.limits.memory_reclaims += now.memory_reclaims.saturating_sub(before.memory_reclaims);
+        self.limits.memory = now.memory;
     }
 
     fn average(self) -> Option<Utilization> {
@@ -93,6 +112,15 @@ impl Sums {
             runnable: f64::from(self.runnable) / samples,
             blocked: f64::from(self.blocked) / samples,
             rss: self.rss,
+            throttled: self.limits.throttled_periods as f64 / self.limits.periods.max(1) as f64,
+            memory_pressure: match self.limits {
+                ContainerLimits {
+                    memory: memory @ 1..,
+                    memory_reclaims: 1..,
+                    ..
+                } => self.rss as f64 / memory as f64,
+                _ => 0.0,
+            },
         })
     }
 }

@@ -489,6 +489,7 @@ fn cpu_use_leaves_out_the_start_and_survives_a_restart() {
             ] {
                 writer
                     .usage(&UsageSample {
+                        limits: tally_history::ContainerLimits::default(),
                         at: at * MS,
                         program: "a".into(),
                         rss,

@@ -258,6 +258,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
         .iter()
         .flat_map(|spec| &spec.requests)
         .chain(&service.ready)
+        .chain(service.scrapes.iter().map(|scrape| &scrape.request))
         .chain(read_backs.map(|read_back| &read_back.request));
     let templates = requests
         .flat_map(Request::templates)

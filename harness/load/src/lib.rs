@@ -34,6 +34,7 @@ mod rows;
 mod scenario;
 mod schema;
 pub mod scope;
+mod scrape;
 mod secret_files;
 mod secrets;
 mod sender;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tally_agents::{Data, SealingKey};
 use tally_clients::{Limits, Options, Origins};
-use tally_config::Share;
+use tally_config::{Metric, MetricRef, Share};
 use tally_core::{Context, Silent};
 use tally_history::{CARRIERS, Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
 use tally_trial::{Figures, LaneReport, Load, Trial, TrialError};
@@ -25,11 +25,12 @@ use crate::lane::Numbers;
 use crate::model::{ModelLoad, read_final_state};
 use crate::outcome::Completed;
 use crate::overtime::Unused;
-use crate::read_back::{Network, Reader};
+use crate::read_back::{Network, Reader, Visibility};
 use crate::recorder::Recorder;
 use crate::remains;
 use crate::requests::BoundScenario;
 use crate::scenario::untimed;
+use crate::scrape::Scraper;
 use crate::sender::Sender;
 use crate::shutdowns::Flights;
 use crate::transport::Pace;
@@ -47,7 +48,16 @@ impl ServiceClient<'_> {
     pub fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
         tally_clients::reserve_files(self.service.connection.max_connections as usize);
         crate::routing::discover_shards(&self.service, &self.options().endpoint, &self.nodes.membership);
+        let scrapers = self.service.scrapes.iter().map(|spec| Scraper::new(self, spec));
+        let expectations = self.trial.experiment.expectations.iter();
+        let mut metrics = expectations
+            .flat_map(|expectation| expectation.metrics())
+            .flat_map(MetricRef::metrics);
         Ok(Box::new(ServiceLoad {
+            scrapers: scrapers.collect::<Result<_, _>>()?,
+            visibility: metrics
+                .any(|metric| metric == Metric::TimeToVisible)
+                .then(Mutex::default),
             client: self,
             key: SealingKey::random()
                 .ok_or_else(|| TrialError::Environment("the system provides no random bytes".to_owned()))?,
@@ -116,6 +126,9 @@ struct ServiceLoad<'a> {
     unused: Unused,
     /// The start and end of each request, if a fault shuts a node down.
     flights: Option<Flights>,
+    scrapers: Vec<Scraper<'a>>,
+    /// The writes whose visibility is timed, if an expectation asks for that.
+    visibility: Option<Mutex<Visibility>>,
     /// Encrypts records that hold users' credentials, in the reports of agents and in temporary files.
     key: SealingKey,
 }
@@ -268,6 +281,9 @@ impl Load for ServiceLoad<'_> {
                 .items
                 .archive_in(&self.trial.directory(), self.key.clone());
         }
+        for scraper in &self.scrapers {
+            scraper.await_metrics(self.client.service.ready_timeout, self.trial)?;
+        }
         untimed::set_up(
             &self.client.loads,
             &self.options(),
@@ -307,6 +323,23 @@ impl Load for ServiceLoad<'_> {
         };
         self.record(completed);
         true
+    }
+
+    fn listen(&self, drained: &AtomicBool) -> Result<(), TrialError> {
+        let trial = self.trial;
+        let is_over = &|| drained.load(Ordering::Acquire) || trial.is_cancelled();
+        std::thread::scope(|scope| {
+            for scraper in &self.scrapers {
+                scope.spawn(move || scraper.run(trial, is_over));
+            }
+            let Some(visibility) = &self.visibility else {
+                return Ok(());
+            };
+            let state = &mut visibility.lock().unwrap_or_else(PoisonError::into_inner);
+            self.with_reader(&[], &Silent(|| trial.now(), is_over), |reader| {
+                reader.sample_visibility(state)
+            })
+        })
     }
 
     fn pace(&self) -> String {
@@ -437,6 +470,9 @@ impl Load for ServiceLoad<'_> {
             trial.show_counts(&format!("read back {done} of {all},"), &self.counts(), figures);
         };
         let read = self.with_reader(faults, &trial.with_grace(CANCELLED_READ_BACK_TIMEOUT), |reader| {
+            if let Some(visibility) = &self.visibility {
+                reader.finish_visibility(&mut visibility.lock().unwrap_or_else(PoisonError::into_inner))?;
+            }
             self.read_final_model_states(&reader, &progress)?;
             reader.read_all(outage_timeout(trial.plan, faults), &progress)
         });
@@ -500,6 +536,7 @@ impl Load for ServiceLoad<'_> {
             })
             .chain(self.role_conflict_warning.get().cloned())
             .chain(self.early_expiries.warnings(&self.client.loads))
+            .chain(self.scrapers.iter().flat_map(Scraper::warnings))
             .chain(self.client.nodes.warning())
             .chain(self.client.driver_warnings())
             .collect()

@@ -15,7 +15,7 @@ use tally_trial::TrialError;
 use crate::{address, requests, scope};
 
 /// `service` without the settings that are only for the target.
-fn without_target_settings(service: &Service) -> Service {
+pub(crate) fn without_target_settings(service: &Service) -> Service {
     Service {
         connection: Connection {
             connect_to: None,

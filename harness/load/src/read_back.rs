@@ -8,6 +8,7 @@
 //! Each write makes a *claim*, which [`claims`] evaluates. The [`rehearsal`] sees what each step does to the claims, [`evidence`]
 //! compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts. The negative
 //! [`control`] tries the check on an item that was never written, and [`steady`] makes sure that a late write stays.
+//! Apart from all that, [`visibility`] times a sample of the writes.
 
 mod blame;
 mod claims;
@@ -17,6 +18,7 @@ mod deadline;
 mod doubts;
 mod evidence;
 mod familiar;
+mod foreign;
 mod interrupted;
 mod judge;
 mod listing;
@@ -29,6 +31,7 @@ mod rounds;
 mod settle;
 mod steady;
 mod subject;
+mod visibility;
 mod writes;
 
 use std::cell::RefCell;
@@ -48,6 +51,7 @@ pub(crate) use network::Network;
 use overwrites::Overwrites;
 pub(crate) use rounds::Round;
 use subject::Subject;
+pub(crate) use visibility::Visibility;
 use writes::Writes;
 
 /// The most writes of a load that are read back after one fault.
@@ -94,6 +98,7 @@ struct Pass<'a> {
     overwrites: RefCell<Overwrites>,
     /// The misses that do not prove a loss yet.
     unproven: RefCell<confirm::Unproven>,
+    strangers: RefCell<foreign::Strangers>,
 }
 
 impl Reader<'_> {
@@ -168,8 +173,10 @@ impl Reader<'_> {
                     undecided_writes: RefCell::default(),
                     overwrites: RefCell::default(),
                     unproven: RefCell::default(),
+                    strangers: RefCell::default(),
                 };
                 writes = self.run_with_control(&mut pass, &writes)?;
+                self.doubt_foreign_items(&pass, &writes);
             }
 
             if early_pace.is_some() {

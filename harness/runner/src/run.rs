@@ -27,6 +27,7 @@ mod settings;
 mod trial;
 mod unread_content;
 mod unread_refusals;
+mod unready;
 mod verdict;
 #[cfg(test)]
 mod verdicts;

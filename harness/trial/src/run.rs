@@ -319,7 +319,7 @@ impl Running<'_> {
             // All are joined before an error is returned; otherwise the scope would panic.
             let joined = [
                 receiving.map_or(Ok(()), |thread| join(thread, "the thread that reads agents")),
-                join(listening, "the listening thread"),
+                join(listening, "the listening thread").flatten(),
                 join(reading_back, "the read-back thread").flatten(),
                 join(watching, "the watching thread"),
                 injected,

@@ -195,8 +195,10 @@ pub trait Load: Sync {
     /// Records a result from an agent; false if it cannot be parsed.
     fn on_agent_data(&self, data: &Data) -> bool;
 
-    /// Receives asynchronous results, on its own thread, until `drained` is set.
-    fn listen(&self, _drained: &AtomicBool) {}
+    /// Observes what comes beside the responses, such as asynchronous results, on its own thread, until `drained` is set.
+    fn listen(&self, _drained: &AtomicBool) -> Result<(), TrialError> {
+        Ok(())
+    }
 
     /// The current rate, latency and errors, which precede the counts while load is sent.
     fn pace(&self) -> String {

@@ -112,6 +112,31 @@ impl Axis {
         }
     }
 
+    /// Any numbers, small and negative ones too, with 0 among them. Only the ends are labelled.
+    pub(crate) fn numbers(values: impl Iterator<Item = f64>) -> Self {
+        let (min, max) = values.fold((0.0, 0.0), |(min, max): (f64, f64), value| {
+            (min.min(value), max.max(value))
+        });
+        // The next multiple of its own power of ten: 0.23 becomes 0.3.
+        let rounded_up = |size: f64| {
+            let magnitude = 10f64.powf(size.log10().floor());
+            if size > 0.0 {
+                (size / magnitude).ceil() * magnitude
+            } else {
+                0.0
+            }
+        };
+        let from = if min < 0.0 { -rounded_up(-min) } else { 0.0 };
+        let to = if min < max { rounded_up(max) } else { 1.0 };
+        Self {
+            scale: Scale::Linear,
+            show: unit::digits,
+            from,
+            to,
+            ticks: vec![(from, unit::digits(from)), (to, unit::digits(to))],
+        }
+    }
+
     /// From 0 to at least `max`, in at most four steps of a round, whole number.
     pub fn counts(max: f64) -> Self {
         let max = if max.is_finite() { max.max(1.0) } else { 1.0 };

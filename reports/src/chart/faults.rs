@@ -1,6 +1,6 @@
 //! Faults as windows behind a chart.
 
-use tally_history::{FaultRecord, RecordedKind};
+use tally_history::FaultRecord;
 
 use super::LegendEntry;
 use super::palette::Style;
@@ -32,11 +32,7 @@ impl Band {
         Self {
             label: format!("F{}", index + 1),
             name: fault.name.clone(),
-            pattern: match fault.recorded_kind() {
-                RecordedKind::Kill => 0,
-                RecordedKind::Pause => 1,
-                _ => 2,
-            },
+            pattern: (index % usize::from(Style::BANDS)) as u8,
             requested: seconds(fault.requested.unwrap_or(fault.planned)),
             active: effective.map(|from| (from, healed.unwrap_or(end).max(from))),
             edges: match (effective, healed) {
@@ -77,7 +73,7 @@ pub(super) fn legend(bands: &[Band]) -> Vec<LegendEntry> {
     }
     if !bands.is_empty() {
         legend.push(LegendEntry::line(Style::FaultRequested, "fault requested"));
-        legend.push(LegendEntry::line(Style::FaultEdge, "observed effect and healing"));
+        legend.push(LegendEntry::line(Style::FaultEdge, "observed start and end"));
     }
     legend
 }

@@ -18,7 +18,7 @@ pub enum Style {
     Series(u8),
     /// A limit.
     Limit,
-    /// A fault's window, by pattern: 0 kill, 1 pause, 2 another.
+    /// A fault's window, in one of [`Style::BANDS`] patterns.
     Band(u8),
     /// Edge of a fault's window: its observed effect or healing.
     FaultEdge,
@@ -36,7 +36,10 @@ pub enum Style {
 const PLACEHOLDER_RED_GREEN: (u8, u8) = (1, 2);
 
 impl Style {
-    const ALL: [Self; 19] = [
+    /// Faults take these patterns in turn.
+    pub(crate) const BANDS: u8 = 6;
+
+    const ALL: [Self; 22] = [
         Self::Text,
         Self::Axis,
         Self::Grid,
@@ -51,6 +54,9 @@ impl Style {
         Self::Band(0),
         Self::Band(1),
         Self::Band(2),
+        Self::Band(3),
+        Self::Band(4),
+        Self::Band(5),
         Self::FaultEdge,
         Self::FaultRequested,
         Self::Shaded,

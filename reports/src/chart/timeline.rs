@@ -1,6 +1,6 @@
 //! The chart that opens a run: load, latency, errors and faults on one time axis.
 
-use tally_history::{Second, Window, window_name};
+use tally_history::{ScrapedSeries, Second, Window, window_name};
 
 use super::{
     Arrangement, Axis, Band, Chart, Error, LegendEntry, Line, MAX_BANDS, MAX_DATA_ROWS, Mark, Point, Style,
@@ -15,12 +15,14 @@ const REQUESTS: Style = Style::Series(5);
 const SUCCEEDED: Style = Style::Series(2);
 const ERRORS: Style = Style::Series(1);
 const MEDIAN: Style = Style::Series(4);
+/// The service's own metrics have a panel each, whose label names them.
+const SCRAPED: Style = Style::Series(5);
 const EXPECTED_LATENCY_STYLES: [Style; ExpectedLatency::MAX] =
     [Style::Series(0), Style::Series(6), Style::Series(3)];
 
 /// One panel, before it is drawn.
 struct Strip {
-    label: &'static str,
+    label: String,
     height: u32,
     y: Axis,
     lines: Vec<Line>,
@@ -28,12 +30,12 @@ struct Strip {
 }
 
 impl Strip {
-    fn of_counts(label: &'static str, height: u32, lines: Vec<Line>) -> Self {
+    fn of_counts(label: &str, height: u32, lines: Vec<Line>) -> Self {
         let mut y = Axis::counts(values(&lines).fold(0.0, f64::max));
         // A low panel has no room for the labels in between.
         y.ticks.drain(1..y.ticks.len() - 1);
         Self {
-            label,
+            label: label.to_owned(),
             height,
             y,
             lines,
@@ -57,6 +59,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         .map(|(index, fault)| Band::of(index, fault, time.end));
     let bands: Vec<Band> = bands.collect();
     let mut strips = vec![load_strip(seconds), latency_strip(trial), error_strip(trial)];
+    strips.extend(trial.summary.scraped.iter().map(scraped_strip));
     if bands.len() > MAX_BANDS {
         time.bands.clear();
         strips.push(active_faults(&bands, seconds.len()));
@@ -73,7 +76,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
     for strip in &mut strips {
         strip.y.pad_labels(label_width);
         let panel = time.panel(
-            strip.label,
+            &strip.label,
             [strip.height; 2],
             &strip.y,
             &strip.lines,
@@ -86,6 +89,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
             strip
                 .lines
                 .iter()
+                .filter(|line| line.name != strip.label)
                 .map(|line| LegendEntry::line(line.style, &line.name)),
         );
         if !strip.marks.is_empty() {
@@ -97,7 +101,12 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         }
     }
 
-    let mut description = "Requests count in their scheduled second.".to_owned();
+    let mut description = "Requests count in their scheduled second".to_owned();
+    description += if trial.summary.errors_seen.is_empty() {
+        "."
+    } else {
+        ", and errors when the client saw them."
+    };
     if trial
         .expected_latency
         .iter()
@@ -106,14 +115,15 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         description += " A limit applies to its whole window, not to each second.";
     }
 
-    let seconds_per_row = items_per_row(seconds.len(), MAX_DATA_ROWS / 2);
+    let second_count = seconds.len().max(trial.summary.errors_seen.len());
+    let seconds_per_row = items_per_row(second_count, MAX_DATA_ROWS / 2);
     let note = (seconds_per_row > 1)
         .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     let chart = Chart::new("Timeline", description, panels, time.legend(legend));
     Ok(Some(
         chart
             .arranged(Arrangement::Opening)
-            .with_data(table(&strips, seconds.len(), seconds_per_row), note),
+            .with_data(table(&strips, second_count, seconds_per_row), note),
     ))
 }
 
@@ -179,7 +189,7 @@ fn latency_strip(trial: &TrialReport) -> Strip {
     }
 
     Strip {
-        label: "latency, logarithmic",
+        label: "latency, logarithmic".to_owned(),
         height: 170,
         y: Axis::durations(values(&lines)),
         lines,
@@ -216,11 +226,12 @@ fn limit_lines(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator
 }
 
 fn error_strip(trial: &TrialReport) -> Strip {
-    let counts = trial
-        .summary
-        .seconds
-        .iter()
-        .map(|second| Some(second.refused + second.failed));
+    let (seconds, seen) = (&trial.summary.seconds, &trial.summary.errors_seen);
+    // An older summary knows only when the requests were due.
+    let counts = (0..seconds.len().max(seen.len())).map(|second| match seconds.get(second) {
+        Some(due) if seen.is_empty() => Some(due.refused + due.failed),
+        _ => Some(seen.get(second).copied().unwrap_or(0)),
+    });
     let losses = trial
         .correctness
         .iter()
@@ -234,6 +245,21 @@ fn error_strip(trial: &TrialReport) -> Strip {
     Strip {
         marks: marks.collect(),
         ..Strip::of_counts("errors/s", 80, vec![line_per_second(ERRORS, "errors", counts)])
+    }
+}
+
+fn scraped_strip(series: &ScrapedSeries) -> Strip {
+    let label = format!("metric.{}", series.name);
+    let points = (0..)
+        .zip(&series.per_second)
+        .map(|(second, value)| (f64::from(second) + 0.5, *value));
+    let lines = vec![Line::straight(SCRAPED, points.collect()).named(&label)];
+    Strip {
+        label,
+        height: 80,
+        y: Axis::numbers(values(&lines)),
+        lines,
+        marks: Vec::new(),
     }
 }
 

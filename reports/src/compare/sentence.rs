@@ -364,6 +364,8 @@ pub fn safety_sentence(comparison: &Comparison) -> String {
             "Requests were lost, wrong, duplicated or conflicting: {}.",
             list(&unsafe_arms)
         )
+    } else if comparison.arms.iter().all(|arm| arm.unsafe_answers.is_none()) {
+        format!("{} requests succeeded.", unit::count(accepted))
     } else if has_unchecked_arm {
         format!(
             "{} requests succeeded, but not every trial checked for lost writes.",

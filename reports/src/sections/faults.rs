@@ -57,10 +57,14 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             if fault.had_no_outage() {
                 "(no outage)".into()
             } else {
-                step_cell(fault, fault.recovered.as_ref())
+                let mut cell = step_cell(fault, fault.recovered.as_ref());
+                if let Some(since_end) = recovery_since_end(fault) {
+                    cell = cell.then(format!(" ({since_end})"));
+                }
+                cell
             }
         }),
-        ("healed", true, &|fault| step_cell(fault, fault.healed.as_ref())),
+        ("ended", true, &|fault| step_cell(fault, fault.healed.as_ref())),
         ("longest gap in responses", true, &|fault| {
             time_cell(longest_gap(trial, fault))
         }),
@@ -118,12 +122,20 @@ fn warmup_length(trial: &TrialReport) -> Option<String> {
     (length > 0).then(|| unit::nanos(length))
 }
 
-/// The tone and the word that say whether a fault's effect and end were verified.
+/// `310 ms after its end`: the part of the time to recover that was the service's. None if it recovered during the fault.
+pub(super) fn recovery_since_end(fault: &FaultRecord) -> Option<String> {
+    let end = fault.healed.as_ref().filter(|_| !fault.aftermath.one_way)?;
+    let nanos = fault.recovered.as_ref()?.at.checked_sub(end.at)?;
+    Some(format!("{} after its end", unit::nanos(nanos)))
+}
+
+/// The word says whether a fault was seen to take effect, and the tone whether all else about it was seen too.
 fn verification_badge(fault: &FaultRecord) -> (Tone, &'static str) {
     match why_unverified(fault) {
-        Some(_) => (Tone::Doubtful, "unverified"),
+        Some(_) if fault.effective.is_none() => (Tone::Doubtful, "unconfirmed"),
+        Some(_) => (Tone::Doubtful, "injected"),
         None if fault.aftermath.unproven => (Tone::Doubtful, "ran"),
-        None => (Tone::Good, "verified"),
+        None => (Tone::Good, "injected"),
     }
 }
 
@@ -143,11 +155,16 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
 pub(super) fn summary_line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     let (tone, word) = verification_badge(fault);
     let mut result = if let Some(problem) = why_unverified(fault) {
-        problem.to_owned()
+        crate::incident::without_log_lines(problem).to_owned()
     } else if fault.had_no_outage() {
         "no outage".to_owned()
     } else if fault.recovered.is_some() {
-        format!("recovered {}", since_effect(fault, fault.recovered.as_ref()))
+        let since_end = recovery_since_end(fault).map(|time| format!(" ({time})"));
+        format!(
+            "recovered {}{}",
+            since_effect(fault, fault.recovered.as_ref()),
+            since_end.unwrap_or_default()
+        )
     } else if is_only_degraded(trial, fault) {
         "errors or slow responses went on".to_owned()
     } else {
@@ -158,6 +175,19 @@ pub(super) fn summary_line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     }
     if let Some(wait) = longest_wait(trial, fault).filter(|_| why_unverified(fault).is_none()) {
         result += &format!(", longest wait {}", unit::nanos(wait));
+    }
+    let mut files: Vec<_> = fault.aftermath.files.iter().collect();
+    // Only a few are named, and those of a program's own state have shorter names than its data.
+    files.sort_by_key(|file| file.path.len());
+    // If the program does not come back, a file that it needs may be among them.
+    if !files.is_empty() && fault.recovered.is_none() {
+        let mut names: Vec<String> = files
+            .iter()
+            .take(3)
+            .map(|file| format!("`{}`", file.path))
+            .collect();
+        names.extend((files.len() > names.len()).then(|| format!("{} more", files.len() - 3)));
+        result += &format!("; it damaged {}", unit::list(&names));
     }
     let mut at = unit::moment(fault.effective.as_ref().map_or(fault.planned, |effect| effect.at));
     if let Some(warmup) = warmup_length(trial) {
@@ -213,7 +243,7 @@ pub(super) fn why_unverified(fault: &FaultRecord) -> Option<&str> {
     } else if fault.effective.is_none() {
         Some("no effect was observed")
     } else if fault.healed.is_none() {
-        Some("it was not observed to be healed")
+        Some("its end was not observed")
     } else {
         None
     }

@@ -71,11 +71,13 @@ fn split_stored_sentence(text: &str) -> (&str, &str) {
     (cause.trim_end_matches('.'), rest)
 }
 
-/// `text` up to its first colon outside a quoted name, that is, after an even number of backticks.
+/// `text` up to its first colon outside a quoted name and outside parentheses, which may quote a response.
 fn first_clause(text: &str) -> &str {
     text.match_indices(": ")
         .map(|(at, _)| &text[..at])
-        .find(|clause| clause.matches('`').count() % 2 == 0)
+        .find(|clause| {
+            clause.matches('`').count() % 2 == 0 && clause.matches('(').count() <= clause.matches(')').count()
+        })
         .unwrap_or(text)
 }
 

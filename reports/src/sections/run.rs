@@ -9,6 +9,7 @@ use super::trial::{FAULTS_TOPIC, Shown, TOPICS, Topic};
 use super::{breakdown, checks, errors, evidence, faults, headline, incidents, trial};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
+use crate::incident::{EventKind, Incident, without_log_lines};
 use crate::metric::FAULT_METRICS;
 use crate::plugin::{Plugins, Sections, Subject};
 use crate::run_report::{Correctness, ExpectationLine, RunReport, TrialReport};
@@ -40,7 +41,7 @@ const METHOD: [(&str, &str); 8] = [
     ),
     (
         "Faults",
-        "A verified fault was observed on the target when it took effect and, unless it is one-way, when it was healed.",
+        "A fault with a tick was observed on the target when it took effect and, unless it is one-way, when it ended.",
     ),
     (
         "Charts",
@@ -151,7 +152,7 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
     });
 }
 
-/// What a page opens with: the evidence for the verdict, then the timeline and the tables of the worst trial.
+/// What a page opens with: the evidence for the verdict and the timeline, then the incidents and the tables of the worst trial.
 fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     let worst = report.worst_trial();
     let heading_suffix = match worst {
@@ -162,6 +163,11 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     if let Some(worst) = worst {
         doc.section(Full, format!("evidence{heading_suffix}"), |doc| {
             evidence::featured_violation(doc, worst);
+        });
+        doc.section(Full, format!("timeline{heading_suffix}"), |doc| {
+            trial::warn_if_truncated(doc, worst);
+            trial::warn_if_invalid(doc, worst, subject, "");
+            doc.chart(|| chart::timeline(worst));
         });
         doc.section(Full, incidents::HEADING, |doc| {
             incidents::list(doc, worst, |incident| incident.is_decisive);
@@ -176,11 +182,6 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     };
 
     doc.tiles(tiles(report, subject));
-    doc.section(Full, format!("timeline{heading_suffix}"), |doc| {
-        trial::warn_if_truncated(doc, worst);
-        trial::warn_if_invalid(doc, worst, subject, "");
-        doc.chart(|| chart::timeline(worst));
-    });
 
     if let Some(groups) = &worst.summary.breakdown {
         doc.section(Full, format!("endpoints{heading_suffix}"), |doc| {
@@ -287,10 +288,21 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize)
     {
         return;
     }
+    // The incident above has the line that names the cause, and the last lines may be only a backtrace.
+    let incidents = report.trials.iter().flat_map(|trial| &trial.incidents);
+    let mut events = incidents
+        .filter(|incident| incident.is_decisive)
+        .flat_map(Incident::telling_events);
+    let has_shown_log = !doc.shows(Summary) && events.any(|event| event.kind == EventKind::Log);
     let item = |warning: &Warning| {
         let Warning {
             code, text, remedy, ..
         } = warning;
+        let text = if has_shown_log {
+            without_log_lines(text)
+        } else {
+            text
+        };
         let needs_no_semicolon = remedy.is_empty() || text.ends_with(['.', '?', '!']);
         let item = Text::from(text)
             .then(if needs_no_semicolon { " " } else { "; " })
@@ -387,6 +399,16 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
             if metric.key == Metric::TimeToRecover.name() && faults.all(FaultRecord::had_no_outage) {
                 tile = Text::from("no outage").note("clients saw no run of errors and no stall");
             } else {
+                if let [only] = &report.trials[..]
+                    && metric.key == Metric::TimeToRecover.name()
+                    && tile.note.is_empty()
+                {
+                    let timed = only.faults.iter().zip(&only.summary.faults);
+                    let slowest = timed.max_by_key(|(_, times)| times.time_to_recover);
+                    tile.note = slowest
+                        .and_then(|(fault, _)| faults::recovery_since_end(fault))
+                        .unwrap_or_default();
+                }
                 prefix_note_with_window(&mut tile, "in the worst fault");
             }
             tiles.push((metric.name, tile));

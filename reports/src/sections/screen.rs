@@ -136,13 +136,23 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
     };
 
     let mut rows = vec![latency_row("total", &whole.counts, &whole.latency)];
-    let windows = [window_name::STEADY, window_name::DURING]
-        .into_iter()
-        .filter_map(|name| summary.window(name));
+    // A few faults have a row each, since a slow dependency and a dead one have nothing in common.
+    let mut names = vec![window_name::STEADY.to_owned()];
+    if (2..=MAX_ROWS).contains(&trial.faults.len()) {
+        names.extend(
+            trial
+                .faults
+                .iter()
+                .map(|fault| format!("{}:{}", window_name::DURING, fault.name)),
+        );
+    } else {
+        names.push(window_name::DURING.to_owned());
+    }
+    let windows = names.iter().filter_map(|name| summary.window(name));
     let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);
     rows.extend(windows.map(|window| {
         latency_row(
-            &phrase::window_label(&window.name),
+            &breakdown::shortened(&phrase::window_label(&window.name), width),
             &window.counts,
             &window.latency,
         )
@@ -177,6 +187,21 @@ fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
     }
     if let Some(breakdown) = &summary.breakdown {
         super::users::summary_lines(doc, breakdown);
+    }
+    for series in summary.scraped.iter().take(MAX_ROWS) {
+        let values = series.per_second.iter().flatten().copied();
+        if let Some((highest, last)) = values.clone().reduce(f64::max).zip(values.last()) {
+            let mut line = format!(
+                "metric.{}: at most {}, and {} at the end",
+                series.name,
+                unit::digits(highest),
+                unit::digits(last)
+            );
+            if series.failed > 0 {
+                line += &format!("; {} failed", unit::plural(series.failed as usize, "scrape"));
+            }
+            doc.paragraph(line);
+        }
     }
     trial::outcomes_and_errors(doc, whole);
     if summary.torn {

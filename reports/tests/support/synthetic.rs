@@ -181,6 +181,8 @@ fn summary(seconds: u64) -> Summary {
     let all: Vec<Second> = (0..seconds).map(|s| second(s, seconds)).collect();
     let part = |share: f64| (seconds as f64 * share) as u64;
     Summary {
+        errors_seen: Vec::new(),
+        scraped: Vec::new(),
         schema_version: 1,
         torn: false,
         recovery: Vec::new(),

@@ -8,7 +8,7 @@ use tally_config::Meaning;
 use super::assert_generated;
 
 /// Each page in `docs/reference/keys/`, and the places in a file that it covers. The first match counts.
-const PAGES: [(&str, &str); 9] = [
+const PAGES: [(&str, &str); 10] = [
     ("alternatives", super::spellings::ALTERNATIVES),
     (
         "platform",
@@ -22,6 +22,7 @@ const PAGES: [(&str, &str); 9] = [
     ("target", "target"),
     ("program", "program"),
     ("check", "check"),
+    ("scrape", "scrape"),
     ("fault", "fault"),
     ("expect", "expect"),
 ];

@@ -1,7 +1,7 @@
 //! Reads the names of metrics and functions, and checks that they fit together.
 
 use tally_base::{Diagnostic, Span};
-use tally_history::{DurationOf, Form, Function, Metric, other_names};
+use tally_history::{Custom, DurationOf, Form, Function, Metric, other_names};
 
 use crate::diagnose::{did_you_mean, one_of};
 use crate::{MetricRef, Sample, Term};
@@ -138,6 +138,15 @@ pub(crate) fn check_function_applies(metric: MetricRef, span: Span) -> Parsed<()
     };
 
     match (metric.function, metric.sample) {
+        (Function::Sum | Function::Rate, Sample::One(argument))
+            if matches!(argument.as_custom(), Some((_, Custom::Scraped))) =>
+        {
+            let name = argument.name();
+            mismatch(
+                format!("`{metric}` would depend on how often it is scraped"),
+                format!("write `max({name})` or `avg({name})`; for a counter, scrape `rate(SERIES)`"),
+            )
+        }
         (_, Sample::One(argument)) if argument.as_custom().is_some() => Ok(()),
         (Function::Sum, _) => mismatch(
             "only a custom metric has a sum".to_owned(),

@@ -1,4 +1,4 @@
-//! Collects the metrics that the steps of a file define.
+//! Collects the metrics that the steps and the scrapes of a file define.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +11,15 @@ use crate::{Capture, Service};
 /// The most custom metrics of a file.
 const MAX_METRICS: usize = 200;
 
-/// The custom metrics that the service's loads record, sorted by name. `tables` has the `[[load]]` table of each load.
+/// The custom metrics that the service's loads and scrapes record, sorted by name. `tables` has the `[[load]]` table of each load.
 pub(super) fn collect(
     service: Option<&Service>,
     tables: &[Reader],
     diagnostics: &mut Diagnostics,
 ) -> Vec<Metric> {
-    let mut kinds = BTreeMap::new();
+    let scrapes = service.iter().flat_map(|service| &service.scrapes);
+    let scraped = scrapes.flat_map(|scrape| scrape.metrics.keys());
+    let mut kinds: BTreeMap<_, _> = scraped.map(|name| (name, Custom::Scraped)).collect();
     for (spec, table) in service.iter().flat_map(|service| &service.loads).zip(tables) {
         for Capture { name, from: source } in spec.samples() {
             let kind = if source.is_duration() {
@@ -30,7 +32,9 @@ pub(super) fn collect(
             };
             // Several steps may record the same metric, but durations cannot be mixed with other values.
             let combined_kind = kinds.entry(name).or_insert(kind);
-            if (*combined_kind == Custom::Durations) != source.is_duration() {
+            if *combined_kind == Custom::Scraped {
+                diagnostics.report_duplicate_name(&table.place_of("name"), "metric", name);
+            } else if (*combined_kind == Custom::Durations) != source.is_duration() {
                 table
                     .invalid(
                         "name",

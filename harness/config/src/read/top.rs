@@ -11,7 +11,9 @@ use crate::document::{Document, Value};
 use crate::expect::{self, ExpectKeys};
 use crate::keys::{Flat, Kind, Reader, Table, defaults};
 use crate::load::{self, LoadKeys};
-use crate::service::{self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, TargetKeys, WorkloadSafety};
+use crate::service::{
+    self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, ScrapeKeys, TargetKeys, WorkloadSafety,
+};
 use crate::validate::{self, Places};
 use crate::{Experiment, Extension, Format, Load, Phases, RequestSpec, Safety, Service, Target, keys};
 
@@ -37,6 +39,8 @@ keys! {
         load: Vec<Table<LoadKeys>>, required;
         /// Conditions that your service's responses must meet.
         check: Vec<Table<CheckKeys>>;
+        /// The Prometheus endpoints of your service.
+        scrape: Vec<Table<ScrapeKeys>>;
         /// The faults to inject.
         fault: Vec<Reader> = Kind::Tables(FaultKeys::SECTION);
         /// Conditions on metrics that the run must meet.
@@ -230,7 +234,7 @@ fn read_plugin_interface(
     if file.has("target") {
         return None;
     }
-    file.refuse(&["program"], NEEDS_TARGET, diagnostics);
+    file.refuse(&["program", "scrape"], NEEDS_TARGET, diagnostics);
     let is_used = keys.load.iter().any(|load| has_requests(load));
     let Some(timeout) = format.plugin?.http_timeout(settings).filter(|_| is_used) else {
         file.refuse(&["check"], NEEDS_TARGET, diagnostics);
@@ -260,6 +264,7 @@ fn read_service(
     }
     Some(Service {
         checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
+        scrapes: service::read_scrapes(&keys.scrape, &service, diagnostics),
         ..service
     })
 }

@@ -23,6 +23,7 @@ use crate::choices;
 use crate::think::Think;
 pub use flow::{Block, Branch, Flow, MAX_PASSES, Repeat};
 pub(crate) use keys::ResponseKeys;
+pub(super) use keys::Sampled;
 pub(crate) use keys::ScenarioKeys;
 pub(super) use read::{KEYS, LoadLevelKeys, read};
 pub use stream::Stream;

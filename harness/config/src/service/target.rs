@@ -160,6 +160,7 @@ pub(crate) fn read_target(
         }),
         loads: Vec::new(),
         checks: Vec::new(),
+        scrapes: Vec::new(),
         folder: PathBuf::new(),
         originals: Vec::new(),
         outside_base_path: None,

@@ -5,7 +5,7 @@ use tally_history::Subject;
 
 use super::Places;
 use crate::diagnose::Diagnostics;
-use crate::{Experiment, Feature, Metric, MetricRef, Service, TargetKind, When};
+use crate::{Expectation, Experiment, Feature, Metric, MetricRef, Service, TargetKind, When};
 
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
@@ -34,28 +34,14 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help("leave out `abort` and `when = \"before\"`");
         }
 
-        let has_stop_fault = experiment
-            .faults
-            .iter()
-            .any(|fault| fault.kind.info().needs == Capability::Shutdown);
-        let sees_in_flight = experiment
-            .service()
-            .is_none_or(|service| service.kind().has(Feature::InFlight));
-        if !(has_stop_fault && sees_in_flight)
-            && metrics.clone().any(|metric| metric == Metric::DroppedInFlight)
+        if metrics.clone().any(|metric| metric == Metric::DroppedInFlight)
+            && let Some(help) = in_flight_help(experiment)
         {
+            let message = "`dropped_in_flight` is measured only while a program shuts down";
             diagnostics
-                .at(
-                    place,
-                    "F0210",
-                    "`dropped_in_flight` is measured only while a program shuts down",
-                )
+                .at(place, "F0210", message)
                 .label("no data")
-                .help(if has_stop_fault {
-                    "it needs a program that Tally starts: use `success_rate`"
-                } else {
-                    "add a fault with `kind = \"stop\"`"
-                });
+                .help(help);
         }
 
         let is_of_failover =
@@ -74,6 +60,17 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help(format!(
                     "use `time_to_recover`, or declare `roles.leader` for a target with {keys}"
                 ));
+            continue;
+        }
+
+        if metrics.clone().any(|metric| metric == Metric::TimeToVisible)
+            && let Some(help) = visibility_help(experiment, expectation)
+        {
+            let message = "`time_to_visible` is measured by the read-back of a load";
+            diagnostics
+                .at(place, "F0210", message)
+                .label("no data")
+                .help(help);
             continue;
         }
 
@@ -104,6 +101,29 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             .label("no data")
             .help(help);
     }
+}
+
+/// What to change, if the experiment can have no data on `dropped_in_flight`.
+fn in_flight_help(experiment: &Experiment) -> Option<&'static str> {
+    let mut faults = experiment.faults.iter();
+    if !faults.any(|fault| fault.kind.info().needs == Capability::Shutdown) {
+        return Some("add a fault with `kind = \"stop\"`");
+    }
+    let is_hidden = |service: &Service| !service.kind().has(Feature::InFlight);
+    (experiment.service().is_some_and(is_hidden))
+        .then_some("it needs a program that Tally starts: use `success_rate`")
+}
+
+/// What to change, if `expectation` can have no data on `time_to_visible`.
+fn visibility_help(experiment: &Experiment, expectation: &Expectation) -> Option<&'static str> {
+    let reads_back = |service: &Service| service.checks.iter().any(|check| check.after.is_some());
+    if !experiment.service().is_some_and(reads_back) {
+        return Some("add a [[check]] with `when = \"after\"` that reads acknowledged writes back");
+    }
+    expectation
+        .selection
+        .step()
+        .map(|_| "name the load, without its step")
 }
 
 /// The message and the help for a metric that is not measured for this subject.

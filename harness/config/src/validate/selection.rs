@@ -235,10 +235,13 @@ fn can_be_narrowed_by(key: &str, metric: Metric) -> bool {
         | M::Refused
         | M::Failed => true,
         M::SendLag | M::AnswerGap | M::TimeToFirstWrite => key != "status",
-        M::TimeToRecover | M::TimeToNewLeader | M::Iterations | M::IterationDuration | M::GroupDuration => {
-            key == "load"
-        }
-        _ if metric.as_custom().is_some() => true,
+        M::TimeToRecover
+        | M::TimeToNewLeader
+        | M::Iterations
+        | M::IterationDuration
+        | M::GroupDuration
+        | M::TimeToVisible => key == "load",
+        _ if let Some((_, kind)) = metric.as_custom() => kind != tally_history::Custom::Scraped,
         _ => (metric.is_safety() && key == "load") || (metric.is_request_count() && key != "status"),
     }
 }

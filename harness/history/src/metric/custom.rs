@@ -1,4 +1,4 @@
-//! The metrics that an experiment defines itself, with `metric.NAME` in a step.
+//! The metrics that an experiment defines itself, with `metric.NAME` in a step or a `[[scrape]]`.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -16,6 +16,8 @@ pub enum Custom {
     Timed,
     /// Durations.
     Durations,
+    /// Numbers from the service's Prometheus endpoint, which belong to no request.
+    Scraped,
 }
 
 /// A [`Metric`] is `Copy`, so each definition is allocated once and kept.

@@ -108,6 +108,7 @@ impl Reader<'_> {
     ) {
         let can_choose_node = !self.loads.nodes.is_empty();
         if found.is_miss() {
+            pass.strangers.borrow_mut().note(subject, pending.write, exchange);
             // The node that lacked the write is asked again, unless the pass reads a fixed node.
             // With `follow`, the write has to be on whichever node holds the role.
             let node = (exchange.sent.node).filter(|_| pass.pace.node.is_none() && !self.loads.follows_role);

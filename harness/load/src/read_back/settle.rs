@@ -234,7 +234,7 @@ impl Reader<'_> {
     }
 
     /// Whether no step is changing the write's item just now.
-    fn can_be_read(&self, index: u32) -> bool {
+    pub(super) fn can_be_read(&self, index: u32) -> bool {
         !scenario::is_changing(self.loads, self.recorder.acked(index).position)
     }
 }

@@ -11,6 +11,8 @@ use tally_reports::{Bottleneck, RateRun, Resource, unit};
 const FULL: f64 = 0.9;
 /// The same for a state that is sampled five times a second, and so is known less exactly.
 const MOSTLY: f64 = 0.8;
+/// A container is held by its quota if it uses that up in this share of the periods. Bursts do so in some, long before that.
+const THROTTLED: f64 = 0.8;
 /// A program that uses up to this many CPUs may be held to one; the kernel works for it beside its lock.
 const ABOUT_ONE_CPU: f64 = 1.15;
 
@@ -53,6 +55,14 @@ fn highest(run: &RateRun, value: fn(&Utilization) -> f64, least: f64) -> Option<
     highest.filter(|used| value(used) >= least)
 }
 
+/// The CPU time of the processes that are neither Tally nor watched. Containers do not descend from Tally, so the machine's
+/// count of other processes includes them.
+fn unrelated_cpu(run: &RateRun, host: HostLoad) -> u64 {
+    let watched = run.programs.iter().filter(|_| host.may_include_service);
+    let watched = watched.map(|used| used.cpu).sum::<f64>() * host.length as f64;
+    host.other_cpu.saturating_sub(watched as u64) + host.steal
+}
+
 /// Who used the machine's CPUs, the busiest program first.
 fn cpu_shares(run: &RateRun, host: HostLoad) -> String {
     let of_machine = |cpus: f64| percent(cpus / f64::from(host.cpus.max(1)));
@@ -64,7 +74,7 @@ fn cpu_shares(run: &RateRun, host: HostLoad) -> String {
         unit::plural(host.cpus as usize, "CPU"),
         busiest.unwrap_or_default(),
         percent(host.share(host.own_cpu)),
-        percent(host.share(host.other_cpu + host.steal)),
+        percent(host.share(unrelated_cpu(run, host))),
     )
 }
 
@@ -74,9 +84,28 @@ fn saturated(run: &RateRun) -> Option<Bottleneck> {
     let idle = host.share(host.idle);
     let found = |resource, used: &Utilization, clause: String| Some(at(run, resource, Some(used), &clause));
 
+    if let Some(used) = highest(run, |used| used.throttled, THROTTLED) {
+        let clause = format!(
+            "`{}` was at its CPU limit: the kernel throttled it in {} of the periods, and it got {} of a CPU",
+            used.program,
+            percent(used.throttled),
+            percent(used.cpu)
+        );
+        return found(Resource::CpuLimit, used, clause);
+    }
+    // Reclaiming memory takes CPU time and reads from the disk, so it comes before these.
+    if let Some(used) = highest(run, |used| used.memory_pressure, FULL) {
+        let clause = format!(
+            "`{}` was at its memory limit: it held {} of it, {}, and the kernel had to reclaim memory",
+            used.program,
+            percent(used.memory_pressure.min(1.0)),
+            unit::bytes(used.rss)
+        );
+        return found(Resource::Memory, used, clause);
+    }
     // With no CPU to spare, a full thread is no reason to add threads.
     if idle <= 1.0 - FULL {
-        let others = host.share(host.own_cpu + host.other_cpu + host.steal) * f64::from(host.cpus);
+        let others = host.share(host.own_cpu + unrelated_cpu(run, host)) * f64::from(host.cpus);
         let clause = format!("the CPUs were saturated: {}", cpu_shares(run, host));
         return Some(at(
             run,
@@ -137,7 +166,7 @@ fn nothing_full(run: &RateRun) -> Option<Bottleneck> {
         }
         None => {
             let clause = format!(
-                "{idle} of this machine was idle, but Tally cannot see what the service used: it watches only the programs that it starts"
+                "{idle} of this machine was idle, but Tally cannot see what the service used: it watches only the programs that it starts, and containers and pods on this machine"
             );
             at(run, Resource::Unobserved, None, &clause)
         }
@@ -159,7 +188,7 @@ mod tests {
             busiest_thread,
             runnable,
             blocked,
-            rss: 0,
+            ..Utilization::default()
         };
         RateRun {
             rate,
@@ -199,6 +228,25 @@ mod tests {
             assert_eq!(cause(&[run]), (resource, program.to_owned()), "{db:?}");
         }
         assert_eq!(cause(&[failed(100, 1.0, &[])]).0, Resource::Unobserved);
+    }
+
+    #[test]
+    fn a_limit_of_a_container_is_named_only_if_it_was_met() {
+        for (throttled, memory_pressure, resource) in [
+            (0.95, 0.0, Resource::CpuLimit),
+            (0.0, 0.97, Resource::Memory),
+            (0.3, 0.6, Resource::None),
+        ] {
+            let mut run = failed(100, 0.0, &[("db", [0.5, 0.5, 0.55, 0.0])]);
+            (run.programs[0].throttled, run.programs[0].memory_pressure) = (throttled, memory_pressure);
+            assert_eq!(cause(&[run]).0, resource);
+        }
+
+        // The machine counts a container among the other processes.
+        let mut run = failed(100, 0.1, &[("db", [3.7, 0.5, 1.0, 0.0])]);
+        let host = run.host.as_mut().unwrap();
+        (host.may_include_service, host.other_cpu) = (true, 3_800_000_000);
+        assert_eq!(cause(&[run]), (Resource::Cpus, "db".to_owned()));
     }
 
     #[test]

@@ -166,7 +166,14 @@ pub(super) fn of_faults(faults: &[FaultRecord], planned: usize) -> Vec<Claim> {
             (Some(effect), Some(_), None) => Claim::new(Fault, Held, &effect.evidence),
             (_, _, problem) => {
                 let problem = problem.as_deref().unwrap_or("a step was not confirmed");
-                unconfirmed(format!("fault `{}` is not confirmed: {problem}", fault.name)).with_remedy(
+                // The warning about the program's exit has its last lines.
+                let problem = tally_reports::without_log_lines(problem);
+                let what = if fault.effective.is_some() && fault.healed.is_none() {
+                    "took effect, but was not seen to end"
+                } else {
+                    "is not confirmed"
+                };
+                unconfirmed(format!("fault `{}` {what}: {problem}", fault.name)).with_remedy(
                     if fault.effective.is_none() {
                         "a run whose faults had no proven effect proves nothing; see faults.jsonl"
                     } else {

@@ -14,6 +14,7 @@ use super::report_data::{environment_lines, keep_worse_result, not_run};
 use super::repro;
 use super::sentence::sentence;
 use super::settings::Settings;
+use super::unready::failed_at_first;
 use tally_output::{Exit, Output};
 
 /// The outcomes of all trials of a run.
@@ -117,7 +118,7 @@ pub(super) fn assemble(
 ) -> RunReport {
     let exit = results.exit;
 
-    let warnings = run_warnings(&results);
+    let warnings = run_warnings(experiment, &results);
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
     let mut claims = Vec::new();
     let own = experiment
@@ -187,7 +188,7 @@ pub(super) fn assemble(
 }
 
 /// The warnings of all trials, beginning with the trials that have no result.
-fn run_warnings(results: &Trials) -> Vec<Warning> {
+fn run_warnings(experiment: &Experiment, results: &Trials) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for (number, problem) in &results.problems {
         warnings.push(Warning {
@@ -207,6 +208,8 @@ fn run_warnings(results: &Trials) -> Vec<Warning> {
         }
     }
 
+    let mut trials = results.judgements.iter();
+    warnings.extend(trials.find_map(|judgement| failed_at_first(experiment, &judgement.report)));
     // Added last, because the warning about Nagle's algorithm never explains the verdict.
     let mut synchronous = results
         .judgements

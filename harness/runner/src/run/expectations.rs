@@ -234,6 +234,13 @@ impl Evaluator<'_> {
         })
     }
 
+    /// Whether `metric` is `lost` and zero, while read-backs found items with other content: an emptied item has lost its write.
+    fn may_hide_losses(&self, metric: Metric) -> bool {
+        let is_hidden =
+            |check: &CheckReport| check.reads > 0 && check.lost.count == 0 && check.wrong.count > 0;
+        metric == Metric::Lost && self.check.is_some_and(is_hidden)
+    }
+
     /// The count or rate of a kind of violation that the checkers report, such as lost writes.
     fn safety_value(
         &self,
@@ -249,7 +256,7 @@ impl Evaluator<'_> {
         // An incomplete record lacks some requests, so their responses would look unexpected.
         let lacks_requests = base_metric.counts_unexpected_responses()
             && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
-        if is_untested_zero || lacks_requests {
+        if is_untested_zero || lacks_requests || self.may_hide_losses(base_metric) {
             return None;
         }
         let offered = if expectation.selection.is_all() {

@@ -19,6 +19,7 @@ pub use holder::POD_VARIABLE;
 pub use image::build_image;
 pub(crate) use interceptor::{InterceptedLink, InterceptorSpec};
 pub use processes::Container;
+pub(crate) use processes::memberships_of;
 pub(crate) use protocol::{Call, Tunnel};
 pub use server::serve;
 

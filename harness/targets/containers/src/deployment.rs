@@ -32,6 +32,7 @@ use crate::fleet::Fleet;
 use crate::lock;
 use crate::logs::Lifecycles;
 use crate::relay::{self, Destination};
+use crate::usage::ContainerUsage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A tunnel whose mean round trip is longer gets a warning.
@@ -46,6 +47,7 @@ struct Containers<'a> {
     service: LocalService<'a>,
     links: Links,
     lifecycles: Lifecycles,
+    usage: ContainerUsage,
     interceptors: Interceptors,
     /// The index of the first node that receives the load. All later nodes receive it too.
     first_target: usize,
@@ -127,6 +129,7 @@ pub fn deploy<'a>(
     relayed.client.is_url_internal = service.url.is_none();
     Ok(Box::new(Containers {
         observer: OnceLock::new(),
+        usage: ContainerUsage::default(),
         roles: Arc::new(Roles::new(
             members,
             fleet.clone(),
@@ -484,6 +487,14 @@ impl Deployment for Containers<'_> {
     fn sample(&self, sample: Sample, _peaks: &mut Memory) -> Option<Sample> {
         // `maintain` does so more often, but not during the final waits.
         self.observe_lifecycles();
+        let ids = self
+            .fleet()
+            .instances()
+            .into_iter()
+            .map(|instance| instance.container);
+        let containers = self.fleet().names.iter().cloned().zip(ids);
+        self.usage
+            .record(self.service.client.trial, sample.at, containers);
         Some(sample)
     }
 

@@ -4,6 +4,7 @@
 //! its restarts, and one *node agent* on each machine enters the containers to reach them and to inject faults.
 
 mod agent;
+mod cgroup;
 mod command;
 mod compose;
 mod container;
@@ -23,6 +24,7 @@ mod shared_network;
 mod target;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod warnings;
 
 pub use agent::{Container, POD_VARIABLE, build_image, in_docker, serve};
@@ -38,6 +40,7 @@ pub use logs::Lifecycles;
 pub use replicas::Replicas;
 pub use secrets::pods::{PodSource, SourceData, pod_sources, register_pod_secrets};
 pub use target::DockerTarget;
+pub use usage::ContainerUsage;
 
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)

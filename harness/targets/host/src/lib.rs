@@ -19,4 +19,5 @@ pub use fault::{ActiveHttpFault, HttpLinks, OwnCommands, RequestFault, packet_ac
 pub use local::LocalService;
 pub use peers::{PeerFault, PeerNetwork};
 pub use programs::ProgramsTarget;
+pub use threads::ThreadTimes;
 pub use validate::check_files;

@@ -211,7 +211,8 @@ impl Deployment for RunningPrograms<'_> {
         let states = self.cluster.programs.states();
         sample.set_primary_rss(states.iter().map(|state| state.resident_bytes).max().unwrap_or(0));
         peaks.observe(Sample::LARGEST_PROGRAM_LABEL, sample.primary_rss());
-        let threads = (self.thread_times.lock().unwrap_or_else(PoisonError::into_inner)).sample(&states);
+        let processes = states.iter().map(|state| &state.processes[..]);
+        let threads = (self.thread_times.lock().unwrap_or_else(PoisonError::into_inner)).sample(processes);
         for (state, threads) in states.into_iter().zip(threads) {
             let usage = tally_history::UsageSample {
                 at: sample.at,
@@ -219,6 +220,7 @@ impl Deployment for RunningPrograms<'_> {
                 rss: state.resident_bytes,
                 cpu: state.cpu.as_nanos() as u64,
                 threads,
+                limits: tally_history::ContainerLimits::default(),
             };
             self.service.client.trial.write(|writer| writer.usage(&usage));
         }

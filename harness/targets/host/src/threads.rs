@@ -4,19 +4,19 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use tally_history::ThreadUsage;
-use tally_programs::State;
+use tally_supervisor::Process;
 
 /// The CPU time of each thread at the last sample, by its id.
 #[derive(Debug, Default)]
-pub(crate) struct ThreadTimes(HashMap<u32, Duration>);
+pub struct ThreadTimes(HashMap<u32, Duration>);
 
 impl ThreadTimes {
-    /// The use of each program's threads since the last call.
-    pub(crate) fn sample(&mut self, programs: &[State]) -> Vec<ThreadUsage> {
+    /// The use of each program's threads since the last call. A program is given as its processes.
+    pub fn sample<'a>(&mut self, programs: impl Iterator<Item = &'a [Process]>) -> Vec<ThreadUsage> {
         let earlier = std::mem::take(&mut self.0);
-        let of_program = |program: &State| {
+        let of_program = |processes: &[Process]| {
             let mut usage = ThreadUsage::default();
-            for thread in program.processes.iter().flat_map(|process| process.threads()) {
+            for thread in processes.iter().flat_map(Process::threads) {
                 usage.runnable += u32::from(thread.state == 'R');
                 usage.blocked += u32::from(thread.state == 'D');
                 // A thread that was not there before has used all of its time since.
@@ -27,6 +27,6 @@ impl ThreadTimes {
             }
             usage
         };
-        programs.iter().map(of_program).collect()
+        programs.map(of_program).collect()
     }
 }

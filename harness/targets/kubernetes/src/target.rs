@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_agents::AgentHosts;
 use tally_config::{Fault, Service};
-use tally_container_target::{Engine as _, Lifecycles, Replicas};
+use tally_container_target::{ContainerUsage, Engine as _, Lifecycles, Replicas};
 use tally_core::{Capabilities, Context as _};
 use tally_history::Sample;
 use tally_host::OwnCommands;
@@ -51,6 +51,7 @@ impl Target for KubernetesTarget<'_> {
                 cluster.server.runtime.handle().clone(),
             ),
             lifecycles: Lifecycles::default(),
+            usage: ContainerUsage::default(),
             commands: Arc::new(OwnCommands::new(&client)?),
             trial,
             workload,
@@ -65,6 +66,7 @@ struct Running<'a> {
     replicas: Replicas<'a>,
     commands: Arc<OwnCommands>,
     lifecycles: Lifecycles,
+    usage: ContainerUsage,
     trial: &'a Trial<'a>,
     workload: Deployed,
     client: ServiceClient<'a>,
@@ -138,9 +140,12 @@ impl Deployment for Running<'_> {
 
     fn sample(&self, sample: Sample, _peaks: &mut Memory) -> Option<Sample> {
         let pods = self.workload.cluster.lanes().all();
-        for pod in pods {
-            self.lifecycles.observe(&pod.name, &pod);
+        for pod in &pods {
+            self.lifecycles.observe(&pod.name, pod);
         }
+        let running = pods.into_iter().filter(|pod| pod.started.is_some());
+        self.usage
+            .record(self.trial, sample.at, running.map(|pod| (pod.name, pod.sandbox)));
         Some(sample)
     }
 

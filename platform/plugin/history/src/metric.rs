@@ -79,6 +79,7 @@ mod tests {
                 Metric::GroupDuration,
                 Metric::FirstEvent,
                 Metric::EventGap,
+                Metric::TimeToVisible,
             ]
             .contains(metric);
             assert_eq!(

@@ -189,8 +189,8 @@ impl Load for HttpLoad<'_> {
         false
     }
 
-    fn listen(&self, drained: &AtomicBool) {
-        self.expressions.listen(drained);
+    fn listen(&self, drained: &AtomicBool) -> Result<(), TrialError> {
+        self.expressions.listen(drained)
     }
 
     fn pace(&self) -> String {

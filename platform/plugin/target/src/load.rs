@@ -170,7 +170,7 @@ impl Load for PlatformLoad<'_> {
     }
 
     /// Rereads missed answers on another thread, because more arrive meanwhile.
-    fn listen(&self, drained: &AtomicBool) {
+    fn listen(&self, drained: &AtomicBool) -> Result<(), TrialError> {
         let subscription = (self.subscription.lock().unwrap_or_else(PoisonError::into_inner)).take();
         std::thread::scope(|scope| {
             if let Some((stream, answers)) = subscription {
@@ -193,6 +193,7 @@ impl Load for PlatformLoad<'_> {
                 }
             }
         });
+        Ok(())
     }
 
     fn counts(&self) -> String {

@@ -158,9 +158,9 @@ impl<T: FromValue> FromValue for Variable<T> {
 
 /// The name of a custom metric, and the expression of a sample.
 pub(crate) struct Sampled {
-    pub(super) name: String,
+    pub(crate) name: String,
     /// Its unparsed text, and its node for diagnostics.
-    pub(super) expression: (String, Node),
+    pub(crate) expression: (String, Node),
 }
 
 impl FromValue for Sampled {

@@ -9,7 +9,7 @@
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{FaultRecord, SETTLING_TIME, Validity, Window, WindowSummary};
+use tally_history::{FaultRecord, Observations, SETTLING_TIME, Validity, Window, WindowSummary};
 use tally_reports::{ExpectationLine, Reason};
 
 use super::{Disturbance, Evaluator};
@@ -250,16 +250,36 @@ impl Case<'_> {
             .lookup(metric, self.expectation, self.window_of(metric))
     }
 
+    /// For a metric that Tally observes from time to time: those observations, and the values that they leave possible.
+    fn observed(self, metric: &MetricRef) -> Option<(Observations, Interval)> {
+        let Sample::One(base_metric) = metric.sample else {
+            return None;
+        };
+        let trial = self.trial;
+        if (trial.is_running && base_metric.needs_finished_trial()) || !trial.can_measure(base_metric) {
+            return None;
+        }
+        let (selection, spans) = (&self.expectation.selection, &self.window.spans);
+        let observed = trial
+            .analysis
+            .observed(selection, metric.function, base_metric, spans)?;
+        let scale = if metric.unit() == Unit::Time { 1e9 } else { 1.0 };
+        let (low, high) = (observed.bounds.low / scale, observed.bounds.high / scale);
+        Some((observed, Interval { low, high }))
+    }
+
     /// The range of values that `metric` may have had without `disturbances`; none if there is no data.
     fn interval(self, metric: &MetricRef, disturbances: &[Disturbance]) -> Option<Interval> {
         let mut interval = match (
+            self.observed(metric),
             self.trial.proven_lower_bound(metric, self.expectation),
             self.measured(metric),
         ) {
-            (Some(lower_bound), value) => {
+            (Some((_, possible)), ..) => possible,
+            (None, Some(lower_bound), value) => {
                 Interval::exactly(lower_bound).including(value.unwrap_or(f64::INFINITY))
             }
-            (None, value) => Interval::exactly(value?),
+            (None, None, value) => Interval::exactly(value?),
         };
 
         // A response that Tally could not evaluate may have been a success or a failure.
@@ -366,36 +386,42 @@ impl Case<'_> {
             })
         };
 
-        let (reason, shown) =
-            if !trial.is_running && trial.requests_due(self.window) == 0 && trial.validity.is_valid() {
-                (Reason::NoData, "no request was due".to_owned())
-            } else if let Some(doubt) = base_metrics
-                .clone()
-                .find_map(|metric| trial.check?.doubt_about(metric))
-            {
-                let reason = if doubt.is_untested {
-                    Reason::Untested
-                } else {
-                    Reason::Unchecked
-                };
-                (reason, "cannot tell: not tested, see the warnings".to_owned())
-            } else if let Some(invalid) = trial.validity.reasons().last()
-                && base_metrics.any(|metric| !trial.can_measure(metric))
-            {
-                ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
-            } else if self.window.counts.undecided > 0 {
-                let undecided = self.window.counts.undecided;
-                (
-                    Reason::Unchecked,
-                    format!("cannot tell: {undecided} response(s) could not be evaluated"),
-                )
-            } else if lacks_exact_value([Metric::TimeToNewLeader, Metric::TimeToFirstWrite]) {
-                (Reason::NoFailover, self.describe_values(None))
-            } else if lacks_exact_value([Metric::TimeToRecover, Metric::AnswerGap]) {
-                (Reason::NoRecovery, self.describe_values(None))
+        let (reason, shown) = if !trial.is_running
+            && trial.requests_due(self.window) == 0
+            && trial.validity.is_valid()
+        {
+            (Reason::NoData, "no request was due".to_owned())
+        } else if let Some(doubt) = base_metrics
+            .clone()
+            .find_map(|metric| trial.check?.doubt_about(metric))
+        {
+            let reason = if doubt.is_untested {
+                Reason::Untested
             } else {
-                (Reason::NoData, self.describe_values(None))
+                Reason::Unchecked
             };
+            (reason, "cannot tell: not tested, see the warnings".to_owned())
+        } else if base_metrics.clone().any(|metric| trial.may_hide_losses(metric)) {
+            let shown =
+                "cannot tell: writes came back with other content, which counts as `wrong` and may be a loss";
+            (Reason::Unchecked, shown.to_owned())
+        } else if let Some(invalid) = trial.validity.reasons().last()
+            && base_metrics.any(|metric| !trial.can_measure(metric))
+        {
+            ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
+        } else if self.window.counts.undecided > 0 {
+            let undecided = self.window.counts.undecided;
+            (
+                Reason::Unchecked,
+                format!("cannot tell: {undecided} response(s) could not be evaluated"),
+            )
+        } else if lacks_exact_value([Metric::TimeToNewLeader, Metric::TimeToFirstWrite]) {
+            (Reason::NoFailover, self.describe_values(None))
+        } else if lacks_exact_value([Metric::TimeToRecover, Metric::AnswerGap]) {
+            (Reason::NoRecovery, self.describe_values(None))
+        } else {
+            (Reason::NoData, self.describe_values(None))
+        };
         self.unknown(reason, shown)
     }
 
@@ -409,9 +435,42 @@ impl Case<'_> {
         }
     }
 
+    /// Says what the observations of a metric leave open, if the expectation has such a metric.
+    fn describe_observations(self) -> Option<String> {
+        self.expectation.metrics().into_iter().find_map(|metric| {
+            let (Observations { count, missing, .. }, Interval { low, high }) = self.observed(metric)?;
+            if metric.sample != Sample::One(Metric::TimeToVisible) {
+                let all = count as u64 + missing;
+                return (missing > 0).then(|| format!("{missing} of {all} scrapes failed outside faults"));
+            }
+            let show = |seconds| Unit::Time.format_value(seconds);
+            Some(if high.is_finite() {
+                format!(
+                    "between {} and {}, from {count} sampled writes",
+                    show(low),
+                    show(high)
+                )
+            } else {
+                format!("at least, since not all of the {count} sampled writes were found")
+            })
+        })
+    }
+
     /// The measured values, with what a reader needs to know about them.
     fn describe_values(self, held: Option<bool>) -> String {
         let expectation = self.expectation;
+        if let Some(observations) = self.describe_observations() {
+            // A failure rests on the lower bound.
+            let value = |metric: &MetricRef| {
+                let low = self
+                    .interval(metric, &[])
+                    .map(|known| known.low)
+                    .filter(|low| low.is_finite());
+                let rests_on_low = held == Some(false) && metric.unit() == Unit::Time;
+                self.measured(metric).filter(|_| !rests_on_low).or(low)
+            };
+            return format!("{} ({observations})", expectation.evaluate(&value).shown);
+        }
         let measured = expectation.evaluate(&|metric| self.measured(metric));
         let shown = measured.shown;
 
@@ -433,7 +492,9 @@ impl Case<'_> {
                 .shown;
             return match held {
                 Some(_) => format!("{lower_bounds} (and the outage had not ended by then)"),
-                None => format!("{shown}, but the requests prove only {lower_bounds}"),
+                None => format!(
+                    "cannot tell: no request shows when the outage ended. At the earliest, {lower_bounds}; at the latest, {shown}"
+                ),
             };
         }
 

@@ -34,7 +34,7 @@ pub(super) fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<Stri
     }
     let late = sum(trials, |check| check.late.count);
     if late > 0 {
-        findings += &format!("; {late} appeared late");
+        findings += &format!("; {late} became readable only after a delay");
     }
     // Like the tables, this counts the measure phase.
     let offered = measured_count(trials, |counts| counts.offered);
@@ -98,10 +98,15 @@ fn describe_losses(exit: Exit, trials: &[Judgement], is_asynchronous: bool) -> S
     let durability = results.filter(|result| result.checker == CheckResult::DURABILITY);
     if is_asynchronous {
         clause += &format!(", {} conflicting", sum(trials, |check| check.conflicting.count));
-    } else if let read_back @ 1.. = durability.map(|result| result.examined).sum::<u64>() {
+    } else if let read_back @ 1.. = durability.clone().map(|result| result.examined).sum::<u64>() {
         clause += &format!(" among {read_back} writes that were read back");
         if read_back > measured_count(trials, |counts| counts.answered) {
             clause += ", also from outside the measure phase";
+        }
+        let coverage = durability.flat_map(|result| &result.coverage);
+        let replaced = coverage.filter(|coverage| coverage.situation == tally_checkers::REPLACED_WRITES);
+        if let replaced @ 1.. = replaced.map(|coverage| coverage.count).sum::<u64>() {
+            clause += &format!(" ({replaced} of them had been replaced or deleted)");
         }
     }
     clause

@@ -30,18 +30,30 @@ fn cgroups_contain(cgroups: &str, id: &str) -> bool {
         && !cgroups.contains("conmon")
 }
 
+/// The cgroups that a process is a member of.
+fn memberships(process: u32) -> Option<String> {
+    std::fs::read_to_string(format!("/proc/{process}/cgroup")).ok()
+}
+
 fn belongs_to(process: u32, id: &str) -> bool {
-    std::fs::read_to_string(format!("/proc/{process}/cgroup"))
-        .is_ok_and(|cgroups| cgroups_contain(&cgroups, id))
+    memberships(process).is_some_and(|cgroups| cgroups_contain(&cgroups, id))
+}
+
+fn process_ids() -> impl Iterator<Item = u32> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten();
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+}
+
+/// For each container or pod, the text of `/proc/PID/cgroup` of one of its processes; none if it does not run here.
+pub(crate) fn memberships_of(ids: &[&str]) -> Vec<Option<String>> {
+    let all: Vec<String> = process_ids().filter_map(memberships).collect();
+    let of = |id: &&str| all.iter().find(|cgroups| cgroups_contain(cgroups, id)).cloned();
+    ids.iter().map(of).collect()
 }
 
 /// The processes of a container or pod, the oldest first.
 fn processes_of(id: &str) -> Vec<Process> {
-    let all = std::fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-    let mut found: Vec<_> = all
+    let mut found: Vec<_> = process_ids()
         .filter(|process| belongs_to(*process, id))
         .filter_map(Process::read)
         .filter(Process::is_alive)

@@ -47,6 +47,9 @@ name = "reader"
 pattern = "closed"
 users = 1
 request = "GET /k3"
+[[scrape]]
+url = "/metrics"
+metric.jobs = "waiting"
 [[check]]
 name = "created"
 that = "status == 201"
@@ -170,6 +173,11 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("load.rows", "\"random\"", "\"queue\""),
     ("load.targets", "data = \"users.csv\"\nrows = \"random\"\nrequest = \"POST /orders\"\nheaders = { x-b = \"1\" }\nbody = \"b\"", "targets = \"t.txt\""),
     ("check", "[[check]]\nname = \"created\"", "[[check]]\nname = \"more\"\nthat = \"status == 201\"\n[[check]]\nname = \"created\""),
+    ("scrape", "[[scrape]]", "[[scrape]]\nurl = '/more'\nmetric.more = 'more'\n[[scrape]]"),
+    ("scrape.url", "/metrics", "/stats"),
+    ("scrape.headers", "[[scrape]]", "[[scrape]]\nheaders.x-e = '1'"),
+    ("scrape.every", "[[scrape]]", "[[scrape]]\nevery = '2s'"),
+    ("scrape.metric", "\"waiting\"", "\"rate(waiting)\""),
     ("check.name", "\"created\"", "\"made\""),
     ("check.that", "status == 201", "status == 202"),
     ("check.load", "load = \"create\"\n", ""),

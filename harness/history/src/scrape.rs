@@ -1,0 +1,137 @@
+//! `scrapes.jsonl`: the service's own metrics, as its Prometheus endpoint showed them.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::bounds::Bounds;
+use crate::metric::Function;
+use crate::summary::ScrapedSeries;
+use crate::window::Window;
+
+/// The file's name in a trial's folder.
+pub const SCRAPES: &str = "scrapes.jsonl";
+const SECOND: u64 = 1_000_000_000;
+/// Times beyond a day count in its last second, which bounds the memory.
+const LAST_SECOND: u64 = 86_399;
+
+/// One request to an endpoint. Times are nanoseconds since the start of the trial.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Scrape {
+    /// When it was sent.
+    pub sent: u64,
+    /// When it ended.
+    pub at: u64,
+    /// Each metric of the endpoint, by its name in the experiment; none if the scrape gave no value for it.
+    pub values: BTreeMap<String, Option<f64>>,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The scrapes of a trial.
+#[derive(Debug, Default)]
+pub(crate) struct Scrapes(pub(crate) Vec<Scrape>);
+
+impl Scrapes {
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|scrape| scrape.values.contains_key(name))
+    }
+
+    /// The values of a metric in `spans`, and how many of its scrapes failed there without overlapping one of `faults`.
+    pub(crate) fn within(
+        &self,
+        name: &str,
+        spans: &[Window],
+        faults: &[Window],
+    ) -> (Vec<(Bounds, u64)>, u64) {
+        let (mut values, mut unexplained) = (Vec::new(), 0);
+        for scrape in self
+            .0
+            .iter()
+            .filter(|scrape| Window::any_contains(spans, scrape.sent))
+        {
+            let is_explained = |fault: &Window| fault.from <= scrape.at && scrape.sent < fault.to;
+            match scrape.values.get(name) {
+                Some(Some(value)) => values.push((Bounds::exactly(*value), 1)),
+                Some(None) if scrape.error.is_some() && !faults.iter().any(is_explained) => unexplained += 1,
+                _ => {}
+            }
+        }
+        (values, unexplained)
+    }
+
+    /// `function` of the values that were seen.
+    pub(crate) fn number(&self, function: Function, name: &str, spans: &[Window]) -> Option<f64> {
+        let (values, _) = self.within(name, spans, &[]);
+        if function == Function::Count {
+            return Some(values.len() as f64);
+        }
+        Some(Bounds::of(function, &values)?.low)
+    }
+
+    pub(crate) fn series(&self) -> Vec<ScrapedSeries> {
+        // With each series goes the value of its latest scrape.
+        let mut all = BTreeMap::<&String, (ScrapedSeries, Option<f64>)>::new();
+        for scrape in &self.0 {
+            let second = (scrape.sent / SECOND).min(LAST_SECOND) as usize;
+            for (name, value) in &scrape.values {
+                let (series, latest) = all.entry(name).or_default();
+                series.failed += u64::from(scrape.error.is_some());
+                let seconds = &mut series.per_second;
+                if let Some(known) = seconds.get_mut(second) {
+                    *known = known.iter().chain(value).copied().reduce(f64::max);
+                } else {
+                    seconds.resize(second, *latest);
+                    seconds.push(*value);
+                }
+                *latest = *value;
+            }
+        }
+        let named = all.into_iter().map(|(name, (series, _))| ScrapedSeries {
+            name: name.clone(),
+            ..series
+        });
+        named.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scrapes(values: &[(u64, Option<f64>)]) -> Scrapes {
+        let scrape = |&(second, value): &(u64, Option<f64>)| Scrape {
+            sent: second * SECOND,
+            at: second * SECOND + 5,
+            values: [("queue".to_owned(), value)].into(),
+            error: value.is_none().then(|| "refused".to_owned()),
+        };
+        Scrapes(values.iter().map(scrape).collect())
+    }
+
+    #[test]
+    fn a_failed_scrape_is_a_gap_and_no_zero() {
+        let scrapes = scrapes(&[(0, Some(4.0)), (2, None), (4, Some(8.0)), (4, Some(6.0))]);
+        let [series] = &scrapes.series()[..] else { panic!() };
+        assert_eq!(series.per_second, [Some(4.0), Some(4.0), None, None, Some(8.0)]);
+        assert_eq!(series.failed, 1);
+        assert_eq!(
+            scrapes.number(Function::Min, "queue", &[Window::ALWAYS]),
+            Some(4.0)
+        );
+        assert_eq!(scrapes.number(Function::Avg, "other", &[Window::ALWAYS]), None);
+
+        let unexplained = |from: u64, to: u64| {
+            let fault = Window {
+                from: from * SECOND,
+                to: to * SECOND,
+            };
+            scrapes.within("queue", &[Window::ALWAYS], &[fault]).1
+        };
+        assert_eq!(
+            [unexplained(1, 3), unexplained(0, 2), unexplained(3, 4)],
+            [0, 1, 1]
+        );
+    }
+}

@@ -1,0 +1,84 @@
+//! Notices a read that gets another write's item.
+//!
+//! A write that is missed and then found is taken to be late. But a delay shows an earlier state of the same item, and never
+//! a mark of another: that is a cache with the wrong key, or replies that are mixed up. Only where ids are reused can a lagging
+//! replica do the same, so this is a doubt, and no violation.
+
+use std::collections::BTreeMap;
+
+use tally_clients::Exchange;
+use tally_history::Doubt;
+
+use super::{Pass, Reader, Subject, Writes};
+use crate::outcome::decoded;
+
+/// The most different replies that are kept, and the most bytes of each.
+const MAX_REPLIES: usize = 64;
+const MAX_REPLY_BYTES: usize = 16 << 10;
+/// The marks of so many of the newest writes are sought in them.
+const MAX_COMPARED_WRITES: usize = 50_000;
+
+/// The successful replies of a pass that missed their writes and have none of their marks, each with its write.
+#[derive(Debug, Default)]
+pub(super) struct Strangers(BTreeMap<String, u32>);
+
+impl Subject<'_> {
+    /// The marks of its whole iteration.
+    fn marks(&self) -> Vec<String> {
+        self.item
+            .versions
+            .iter()
+            .flat_map(|version| self.load.marks(version))
+            .collect()
+    }
+}
+
+impl Strangers {
+    /// Notes a reply that missed the write with this index.
+    pub(super) fn note(&mut self, subject: &Subject<'_>, write: u32, exchange: &Exchange) {
+        let check = subject.check;
+        let is_success =
+            (exchange.response.as_ref()).is_some_and(|reply| check.request.status(reply).is_success());
+        let may_show_others = check.may_be_search || check.writes_may_share_item || check.reads_many_items();
+        if !is_success || may_show_others || self.0.len() == MAX_REPLIES {
+            return;
+        }
+        let text = decoded(check, exchange, |view| {
+            let text = view.text();
+            let is_stranger = subject.marks().iter().all(|mark| !text.contains(mark));
+            is_stranger.then(|| text[..text.floor_char_boundary(MAX_REPLY_BYTES)].to_owned())
+        });
+        self.0.extend(text.map(|text| (text, write)));
+    }
+}
+
+impl Reader<'_> {
+    /// Notes a doubt if one of the replies that missed a write has the mark of another, and the write was `found` after all.
+    pub(super) fn doubt_foreign_items(&self, pass: &Pass<'_>, found: &Writes) {
+        let Strangers(mut replies) = pass.strangers.take();
+        replies.retain(|_, write| found.newest_first().any(|other| other == *write));
+        if replies.is_empty() {
+            return;
+        }
+        let others = self
+            .recorder
+            .newest_writes(|write| write.position.load == pass.load);
+        let mixed_up = others.take(MAX_COMPARED_WRITES).find_map(|other| {
+            let other = self.subject(pass.check, other);
+            let marks = other.marks();
+            let (_, write) = replies
+                .iter()
+                .find(|(text, _)| marks.iter().any(|mark| text.contains(mark)))?;
+            Some((self.recorder.acked(*write).position.n, other.write.position.n))
+        });
+        self.note_doubt(mixed_up.map(|(sought, shown)| {
+            Doubt::new(
+                format!(
+                    "the check `{}` read the item of request {sought}, and got that of request {shown}, which no delay explains",
+                    pass.check.name
+                ),
+                "look for a cache or a pool that mixes replies up; if the service reuses ids, read from its primary",
+            )
+        }));
+    }
+}
