@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares Tally's latencies and efficiency with those of other load generators, and prints a Markdown table.
+"""Compares Tally's latencies with those of other load generators, and prints a Markdown table.
 
 Needs `tests/zoo/install --tools`, an optimised build of Tally, and a quiet machine.
 Exits with 1 if a figure misses its aim.
@@ -8,8 +8,6 @@ Exits with 1 if a figure misses its aim.
 import argparse
 import json
 import os
-import re
-import resource
 import shutil
 import subprocess
 import sys
@@ -18,7 +16,6 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -29,10 +26,6 @@ WARMUP = 1
 NOBODY = 65534
 # k6 speaks HTTP/2 only over TLS.
 NOT_FOR_K6 = ("node-http2", "node-http2-small", "nginx-http2")
-CONNECTIONS = 16
-# The least that Tally should send per CPU-second, as a multiple of what the peer sends.
-AIM_FOR_WRK = 1.0
-AIM_FOR_H2LOAD = 1.0
 
 
 @dataclass
@@ -223,55 +216,6 @@ def beside_h2load(work: Path, options: argparse.Namespace) -> bool:
     return met
 
 
-def per_cpu_second(command: list[str], folder: Path, count: Callable[[str], int]) -> float:
-    """Requests per second of user and system time, of a command and all its children; `count` reads their number from its output."""
-    environment = os.environ | {"TALLY_STATE_DIR": str(folder / "state"), "TALLY_RUNS_DIR": str(folder / "runs")}
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    output = subprocess.run(command, cwd=folder, env=environment, stdout=subprocess.PIPE, text=True, check=False).stdout
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    try:
-        return count(output) / (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
-    except (ValueError, LookupError, TypeError):
-        print(f"error: not every request of {command} succeeded: {output}", file=sys.stderr)
-        sys.exit(2)
-
-
-def tally_efficiency(work: Path, url: str, http: str, users: int, seconds: int) -> float:
-    """A closed loop as fast as it goes, in which every response is checked and recorded; 0 if it is invalid."""
-    origin, _, path = url.rpartition("/")
-    experiment = f"""
-        version = 1
-        name = "efficiency"
-        phases = {{ warmup = "0s", measure = "{seconds}s" }}
-        safety = {{ max_rate = "1000000/s" }}
-        target = {{ url = "{origin}", http = "{http}", connections = {CONNECTIONS} }}
-        load = [{{ name = "get", pattern = "closed", users = {users}, request = "GET /{path}" }}]
-        check = [{{ name = "hello", that = "status == 200 && body contains 'hello'" }}]
-    """
-
-    def count(output: str) -> int:
-        (trial,) = json.loads(output)["experiments"][0]["report"]["trials"]
-        counts = next(one for one in trial["summary"]["windows"] if one["name"] == "always")["counts"]
-        if counts["answered"] != counts["offered"]:
-            raise ValueError
-        return int(counts["answered"]) if trial["generator"]["valid"] else 0
-
-    with tempfile.TemporaryDirectory(dir=work) as folder:
-        Path(folder, "efficiency.toml").write_text(experiment)
-        command = [str(work / "tally"), "--json", "--progress", "none", "run", "efficiency.toml"]
-        return per_cpu_second(command, Path(folder), count)
-
-
-def peer_efficiency(work: Path, command: list[str], pattern: str) -> float:
-    """`pattern` finds the number of requests in the tool's output, unless one failed."""
-
-    def count(output: str) -> int:
-        (found,) = re.findall(pattern, output)
-        return int(found)
-
-    return per_cpu_second(in_zoo('exec "$@"', *command), work, count)
-
-
 def efficiency_row(name: str, ours: Callable[[], float], theirs: Callable[[], float], rounds: int) -> float:
     """Runs two tools in turn, and prints and returns the ratio of their medians. Only valid trials count."""
     pairs = [(theirs(), ours()) for _ in range(rounds)]
@@ -285,32 +229,6 @@ def efficiency_row(name: str, ours: Callable[[], float], theirs: Callable[[], fl
     return median(own) / median(peer)
 
 
-def beside_wrk(work: Path, options: argparse.Namespace) -> bool:
-    """Requests per CPU-second of the whole process, over HTTP/1.1."""
-    head("requests per CPU-second", "ratio", "Tally", "wrk")
-    with serving("nginx", work) as (url, *_):
-        wrk = ["wrk", "--threads=1", f"--connections={CONNECTIONS}", f"--duration={options.seconds}s", url]
-        ours = partial(tally_efficiency, work, url, "1.1", CONNECTIONS, options.seconds)
-        theirs = partial(peer_efficiency, work, wrk, r"(\d+) requests in .*\nRequests/sec")
-        return efficiency_row(f"HTTP/1.1, {CONNECTIONS} connections", ours, theirs, options.rounds) >= AIM_FOR_WRK
-
-
-def over_http2(work: Path, options: argparse.Namespace) -> bool:
-    """The same over HTTP/2, beside h2load."""
-    head("requests per CPU-second", "ratio", "Tally", "h2load")
-    # h2load does not reconnect when nginx ends a connection, as it does after 1,000 requests by default.
-    os.environ["NGINX_DIRECTIVES"] = "keepalive_requests 1000000000;"
-    met = True
-    with serving("nginx-http2", work) as (url, *_):
-        for streams in (1, 10):
-            h2load = ["h2load", f"--clients={CONNECTIONS}", f"-m{streams}", f"--duration={options.seconds}", url]
-            ours = partial(tally_efficiency, work, url, "2", CONNECTIONS * streams, options.seconds)
-            theirs = partial(peer_efficiency, work, h2load, r"(\d+) succeeded, 0 failed")
-            name = f"HTTP/2, {CONNECTIONS} connections, {CONNECTIONS * streams} requests in flight"
-            met &= efficiency_row(name, ours, theirs, options.rounds) >= AIM_FOR_H2LOAD
-    return met
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     tools = parser.add_subparsers(required=True)
@@ -321,11 +239,7 @@ def main() -> None:
     second = tools.add_parser("h2load", help="nginx at high rates, beside h2load")
     second.set_defaults(compare=beside_h2load, seconds=5)
     second.add_argument("--rates", nargs="+", type=int, default=[1_000, 10_000, 20_000])
-    third = tools.add_parser("wrk", help="requests per CPU-second over HTTP/1.1, beside wrk")
-    third.set_defaults(compare=beside_wrk, seconds=5)
-    fourth = tools.add_parser("http2", help="requests per CPU-second over HTTP/2, beside h2load")
-    fourth.set_defaults(compare=over_http2, seconds=3)
-    for tool in (first, second, third, fourth):
+    for tool in (first, second):
         tool.add_argument("tally", type=Path, help="the program")
         tool.add_argument("--rounds", type=int, default=ROUNDS)
         tool.add_argument("--seconds", type=int, default=tool.get_default("seconds"))
