@@ -87,6 +87,8 @@ pub enum Reason {
     NoFailover,
     /// A metric has no data.
     NoData,
+    /// A sampled or scraped metric may lie on either side of its limit.
+    Imprecise,
     /// A closed load ran out of requests.
     NoMoreRequests,
     /// The autoscaler was changed during the trial.

@@ -55,14 +55,7 @@ pub fn median(values: &[f64]) -> Option<f64> {
 pub fn median_interval(values: &[f64]) -> Option<Interval> {
     let sorted = sorted(values);
     let n = sorted.len();
-    // The number of values below the true median is binomial with p = 1/2. The loop sums its lower tail.
-    let mut probability = 0.5f64.powi(n as i32);
-    let (mut cumulative, mut rank) = (probability, 0);
-    while cumulative <= TAIL_PROBABILITY {
-        rank += 1;
-        probability *= (n + 1 - rank) as f64 / rank as f64;
-        cumulative += probability;
-    }
+    let rank = tally_history::rank_below_percentile(n, 0.5, TAIL_PROBABILITY);
     // The interval runs from the `rank`th smallest value to the `rank`th largest.
     let low = rank.checked_sub(1)?;
     Some(Interval {

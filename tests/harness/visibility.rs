@@ -49,7 +49,7 @@ fn the_delay_lies_within_the_bounds_of_each_sample() {
     let _turn = service_turn();
     for (delay_ms, limit, code) in [(0, "5s", 0), (900, "9s", 0), (900, "50ms", 1)] {
         let (sandbox, server) = (Sandbox::new(), store(Duration::from_millis(delay_ms), u32::MAX));
-        let expectation = format!("[[expect]]\nthat = 'max(time_to_visible) < {limit}'");
+        let expectation = format!("[[expect]]\nthat = 'median(time_to_visible) < {limit}'");
         let done = run(&sandbox, &server, &expectation);
         let said = done.out.clone();
         done.expect_of_run(code);
@@ -67,9 +67,23 @@ fn the_delay_lies_within_the_bounds_of_each_sample() {
                 && sample["found_after"].as_u64() > sample["missed_after"].as_u64()
         };
         assert!(
-            (1..20).contains(&samples.len()) && samples.iter().all(is_within),
+            (1..40).contains(&samples.len()) && samples.iter().all(is_within),
             "{lines}"
         );
+    }
+}
+
+#[test]
+fn a_sample_passes_nothing_that_it_cannot_show() {
+    let _turn = service_turn();
+    for (function, code, text) in [("p99", 3, "needs more than 299"), ("max", 2, "use a percentile")] {
+        let expectation = format!("[[expect]]\nthat = '{function}(time_to_visible) < 5s'");
+        let done = run(&Sandbox::new(), &store(Duration::ZERO, u32::MAX), &expectation).expect(code);
+        let said = (done.out + &done.err)
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(said.contains(text), "{said}");
     }
 }
 

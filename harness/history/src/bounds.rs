@@ -40,32 +40,70 @@ impl Bounds {
     }
 }
 
-/// Percentiles are by nearest rank.
-fn weighted(function: Function, mut values: Vec<(f64, u64)>) -> Option<f64> {
+/// Of `count` random values in ascending order: the highest rank, from 1, whose value lies above the true percentile at `share`
+/// with a probability of at most `risk`. Zero if even the smallest may. This holds for every distribution.
+pub fn rank_below_percentile(count: usize, share: f64, risk: f64) -> usize {
+    if share >= 1.0 {
+        return count;
+    }
+    // The number of values below the percentile is binomial. This sums its lower tail, in logarithms against underflow.
+    let mut log_probability = count as f64 * (1.0 - share).ln();
+    let mut cumulative = 0.0;
+    let is_unlikely = |below: &usize| {
+        cumulative += log_probability.exp();
+        log_probability += ((count - below) as f64 / (below + 1) as f64 * share / (1.0 - share)).ln();
+        cumulative <= risk
+    };
+    (0..count).take_while(is_unlikely).count()
+}
+
+fn total_weight(values: &[(f64, u64)]) -> f64 {
+    values.iter().map(|(_, weight)| *weight as f64).sum()
+}
+
+fn weighted(function: Function, values: Vec<(f64, u64)>) -> Option<f64> {
+    let (plain, total) = (values.iter().map(|(value, _)| *value), total_weight(&values));
+    match function {
+        Function::Min => plain.reduce(f64::min),
+        Function::Max => plain.reduce(f64::max),
+        Function::Avg => (values.iter())
+            .map(|(value, weight)| value * (*weight as f64 / total))
+            .reduce(|sum, part| sum + part),
+        _ => percentile(function.share()?, values),
+    }
+}
+
+/// By nearest rank, with each value counted as often as its weight says.
+pub(crate) fn percentile(share: f64, mut values: Vec<(f64, u64)>) -> Option<f64> {
     values.sort_by(|one, other| one.0.total_cmp(&other.0));
-    let (smallest, largest) = (values.first()?.0, values.last()?.0);
-    let total: f64 = values.iter().map(|(_, weight)| *weight as f64).sum();
-    Some(match function {
-        Function::Min => smallest,
-        Function::Max => largest,
-        Function::Avg => (values
-            .iter()
-            .map(|(value, weight)| value * (*weight as f64 / total)))
-        .sum(),
-        _ => {
-            let mut below_rank = (function.share()? * total).ceil();
-            let at_rank = values.iter().find(|(_, weight)| {
-                below_rank -= *weight as f64;
-                below_rank <= 0.0
-            });
-            at_rank?.0
-        }
-    })
+    let mut below_rank = (share * total_weight(&values)).ceil();
+    let at_rank = values.iter().find(|(_, weight)| {
+        below_rank -= *weight as f64;
+        below_rank <= 0.0
+    });
+    Some(at_rank?.0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ranks_are_those_of_the_binomial_tables() {
+        let ranks = [
+            (5, 0.5),
+            (6, 0.5),
+            (20, 0.5),
+            (100, 0.5),
+            (10_000, 0.5),
+            (9, 0.0),
+            (9, 1.0),
+        ];
+        assert_eq!(
+            ranks.map(|(count, share)| rank_below_percentile(count, share, 0.025)),
+            [0, 1, 6, 40, 4_902, 0, 9]
+        );
+    }
 
     #[test]
     fn the_statistic_of_the_true_values_lies_within_the_bounds() {

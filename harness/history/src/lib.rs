@@ -84,7 +84,7 @@ pub use aftermath::{
     Shutdown,
 };
 pub use analysis::{Analysis, Distribution, Observations, Part};
-pub use bounds::Bounds;
+pub use bounds::{Bounds, rank_below_percentile};
 pub use carriers::{CARRIERS, Carriers};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};
 pub use comparison::{
@@ -146,7 +146,7 @@ pub use trial::{TrialReader, TrialWriter};
 pub use usage::{ContainerLimits, ProgramUsage, ThreadUsage, UsageSample};
 pub use utilization::Utilization;
 pub use validity::{Draw, InvalidReason, LOST_AGENTS, TrialValidity, has_enough_samples, independent};
-pub use visibility::{SampledWrite, VISIBILITY};
+pub use visibility::{SampledWrite, VISIBILITY, samples_for_upper_bound};
 pub use window::Window;
 pub use workload::{
     HpaCondition, PROGRAM, PodState, WorkloadFact, WorkloadLine, WorkloadRise, WorkloadStage,

@@ -208,7 +208,7 @@ metrics! {
     EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
     TimeToVisible = "time_to_visible", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Visibility,
-        "The time from the acknowledgement of a write until its read-back finds it. If an expectation names it, Tally reads a sample of the writes during the load. It lies between the last read that missed a write and the first that found it.";
+        "The time from the acknowledgement of a write until its read-back finds it. If an expectation names it, Tally reads a sample of the writes during the load, which gives bounds for a percentile.";
     Rss = "rss", ALL_SUBJECTS, DuringTrial, Source::Bytes(Sample::largest_rss),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
     Offered = "offered", ALL_SUBJECTS, DuringTrial, Source::Requested(|counts| counts.offered),

@@ -74,6 +74,17 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             continue;
         }
 
+        let is_beyond_sample = |metric: &&MetricRef| {
+            metric.metrics().contains(&Metric::TimeToVisible)
+                && metric.function.share().is_none_or(|share| share >= 1.0)
+        };
+        if expectation.metrics().iter().any(is_beyond_sample) {
+            diagnostics
+                .at(place, "F0210", "only a sample of the writes has a `time_to_visible`")
+                .label("one write outside it could change this")
+                .help("use a percentile, such as `p95(time_to_visible)`; `within` of the read-back limits every write");
+        }
+
         let undetectable_with_help =
             |metric| Some((metric, missing_check_help(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(undetectable_with_help) {

@@ -5,7 +5,7 @@ use super::Analysis;
 use crate::bounds::Bounds;
 use crate::metric::{Function, Metric, Source};
 use crate::selection::Selection;
-use crate::visibility;
+use crate::visibility::{SampledWrite, percentile_bounds};
 use crate::window::Window;
 
 /// What the observations of a metric prove about a statistic of it.
@@ -28,37 +28,34 @@ impl Analysis {
         metric: Metric,
         spans: &[Window],
     ) -> Option<Observations> {
-        let (mut values, missing) = match (metric.source(), metric.as_custom()) {
-            (Source::Visibility, _) => {
-                let mut loads = (0..).zip(&self.classes.contract.loads);
-                let load = loads.find(|(_, load)| Some(&load.name) == selection.load.as_ref());
-                if selection.load.is_some() && load.is_none() {
-                    return None;
-                }
-                (
-                    visibility::delays(
-                        &self.sampled_writes,
-                        function,
-                        load.map(|(index, _)| index),
-                        spans,
-                    ),
-                    0,
-                )
-            }
-            (_, Some((name, _))) if self.scrapes.has(name) => {
-                let injected = self.faults.iter().filter(|fault| fault.requested.is_some());
-                let windows =
-                    injected.flat_map(|fault| fault.excused().into_iter().chain([self.impact(fault)]));
-                self.scrapes.within(name, spans, &windows.collect::<Vec<_>>())
-            }
-            _ => return None,
-        };
+        if matches!(metric.source(), Source::Visibility) {
+            return self.observed_delays(selection, function.share()?, spans);
+        }
+        let (name, _) = metric.as_custom().filter(|(name, _)| self.scrapes.has(name))?;
+        let injected = self.faults.iter().filter(|fault| fault.requested.is_some());
+        let windows = injected.flat_map(|fault| fault.excused().into_iter().chain([self.impact(fault)]));
+        let (mut values, missing) = self.scrapes.within(name, spans, &windows.collect::<Vec<_>>());
         let count = Some(values.len()).filter(|count| *count > 0)?;
         values.extend((missing > 0).then_some((Bounds::UNKNOWN, missing)));
         Some(Observations {
             bounds: Bounds::of(function, &values)?,
             count,
             missing,
+        })
+    }
+
+    fn observed_delays(&self, selection: &Selection, share: f64, spans: &[Window]) -> Option<Observations> {
+        let loads = &self.classes.contract.loads;
+        let is_selected = |write: &&SampledWrite| {
+            let name = loads.get(usize::from(write.load)).map(|load| &load.name);
+            (selection.load.is_none() || selection.load.as_ref() == name)
+                && Window::any_contains(spans, write.acked)
+        };
+        let sample: Vec<_> = self.sampled_writes.iter().filter(is_selected).collect();
+        Some(Observations {
+            bounds: percentile_bounds(&sample, share)?,
+            count: sample.len(),
+            missing: 0,
         })
     }
 }

@@ -5,9 +5,11 @@
 //!
 //! Times are nanoseconds since the start of the trial. A write's *age* is the time since its acknowledgement.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 use tally_base::nanos;
 use tally_history::{Found, SampledWrite, VISIBILITY};
 use tally_trial::TrialError;
@@ -25,7 +27,9 @@ const MIN_READ_GAP: u64 = 20_000_000;
 /// This much of the budget may be saved up, so that the first reads of a write can follow each other closely.
 const BURST_READS: u64 = 10;
 /// A write is picked for so many reads of the budget.
-const READS_PER_SAMPLE: u64 = 10;
+const READS_PER_SAMPLE: u64 = 4;
+/// A write is first read at half the shortest of so many recent delays, since an earlier read would hardly find it.
+const RECENT_DELAYS: usize = 5;
 /// A write is read again when its age has grown by this fraction, and by [`MIN_STEP`].
 const STEPS_PER_AGE: u64 = 4;
 const MIN_STEP: u64 = 10_000_000;
@@ -44,12 +48,22 @@ struct Open {
 }
 
 impl Open {
-    /// By what factor its age exceeds the one at which it is to be read. A write that was never read comes first.
-    fn urgency(&self, now: u64) -> f64 {
-        self.read_after.map_or(f64::INFINITY, |age| {
-            now.saturating_sub(self.sample.acked) as f64 / (age + (age / STEPS_PER_AGE).max(MIN_STEP)) as f64
-        })
+    /// By what factor its age exceeds the one at which it is to be read. The first read is due at `first_age`.
+    fn urgency(&self, now: u64, first_age: u64) -> f64 {
+        let due = (self.read_after).map_or(first_age, |age| age + (age / STEPS_PER_AGE).max(MIN_STEP));
+        now.saturating_sub(self.sample.acked) as f64 / due.max(1) as f64
     }
+}
+
+/// How far the sample of one load has got.
+#[derive(Debug, Default)]
+struct OfLoad {
+    /// The number of its writes since the last sample.
+    unsampled: u64,
+    /// From when the next may be picked.
+    next_pick: u64,
+    /// The lower bounds of its latest delays.
+    delays: VecDeque<u64>,
 }
 
 /// The sample of one trial.
@@ -57,8 +71,7 @@ impl Open {
 pub(crate) struct Visibility {
     /// How many of the acknowledged writes were considered.
     considered: u32,
-    /// By load: the number of its writes since the last sample with the time of the first, and from when the next may be picked.
-    loads: BTreeMap<u16, (Option<(u64, u64)>, u64)>,
+    loads: BTreeMap<u16, OfLoad>,
     open: Vec<Open>,
     /// When the reads so far will have been paid for.
     budget_used_until: u64,
@@ -129,17 +142,16 @@ impl Reader<'_> {
                 continue;
             }
             let interval = READS_PER_SAMPLE * read_gap * state.loads.len().max(1) as u64;
-            let (unsampled, next_pick) = state.loads.entry(load).or_default();
-            let (count, first_acked) = unsampled.get_or_insert((0, acked));
-            *count += 1;
-            if acked >= *next_pick {
-                let (stands_for, span) = (*count, acked.saturating_sub(*first_acked));
-                (*unsampled, *next_pick) = (None, acked + interval);
+            let of_load = state.loads.entry(load).or_default();
+            of_load.unsampled += 1;
+            if acked >= of_load.next_pick {
+                // A fixed interval could fall into step with the service, and never pick one of its slow writes.
+                let mut random = StdRng::seed_from_u64(index.into());
+                of_load.next_pick = acked + interval / 2 + random.random_range(0..interval);
                 let sample = SampledWrite {
                     load,
                     acked,
-                    stands_for,
-                    span,
+                    stands_for: std::mem::take(&mut of_load.unsampled),
                     ..SampledWrite::default()
                 };
                 state.open.push(Open {
@@ -155,8 +167,14 @@ impl Reader<'_> {
     /// Returns whether a write was due to be read.
     fn read_most_urgent(&self, state: &mut Visibility) -> Result<bool, TrialError> {
         let now = self.transport.now();
+        let first_age = |open: &Open| {
+            let recent = state.loads.get(&open.sample.load).map(|load| &load.delays);
+            recent
+                .and_then(|delays| delays.iter().min())
+                .map_or(0, |delay| delay / 2)
+        };
         let due = (state.open.iter().enumerate())
-            .map(|(index, open)| (index, open.urgency(now)))
+            .map(|(index, open)| (index, open.urgency(now, first_age(open))))
             .filter(|(index, urgency)| *urgency >= 1.0 && self.can_be_read(state.open[*index].write));
         let Some((index, _)) = due.max_by(|one, other| one.1.total_cmp(&other.1)) else {
             return Ok(false);
@@ -205,7 +223,11 @@ impl Reader<'_> {
         if is_replaced {
             state.open.swap_remove(index);
         } else if state.open[index].sample.found_after.is_some() {
-            self.record_sample(state.open.swap_remove(index).sample);
+            let sample = state.open.swap_remove(index).sample;
+            let delays = &mut state.loads.entry(sample.load).or_default().delays;
+            delays.push_front(sample.missed_after);
+            delays.truncate(RECENT_DELAYS);
+            self.record_sample(sample);
         }
         Ok(true)
     }

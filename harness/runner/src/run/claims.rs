@@ -136,6 +136,10 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
                     "has no data",
                     "lengthen the phase, raise the rate, or drop the expectation",
                 ),
+                Reason::Imprecise => (
+                    "is undecided",
+                    "for more sampled writes, lengthen the phase or raise the rate; for scrapes, see scrapes.jsonl",
+                ),
                 // The checker or the disturbance has a warning of its own.
                 _ => ("is undecided", ""),
             };

@@ -419,6 +419,10 @@ impl Case<'_> {
             (Reason::NoFailover, self.describe_values(None))
         } else if lacks_exact_value([Metric::TimeToRecover, Metric::AnswerGap]) {
             (Reason::NoRecovery, self.describe_values(None))
+        } else if metrics.iter().all(|metric| self.interval(metric, &[]).is_some())
+            && let Some(observations) = self.describe_observations()
+        {
+            (Reason::Imprecise, format!("cannot tell: {observations}"))
         } else {
             (Reason::NoData, self.describe_values(None))
         };
@@ -441,7 +445,7 @@ impl Case<'_> {
             let (Observations { count, missing, .. }, Interval { low, high }) = self.observed(metric)?;
             if metric.sample != Sample::One(Metric::TimeToVisible) {
                 let all = count as u64 + missing;
-                return (missing > 0).then(|| format!("{missing} of {all} scrapes failed outside faults"));
+                return (missing > 0).then(|| format!("{missing} of {all} scrapes gave no value outside faults"));
             }
             let show = |seconds| Unit::Time.format_value(seconds);
             Some(if high.is_finite() {
@@ -451,7 +455,11 @@ impl Case<'_> {
                     show(high)
                 )
             } else {
-                format!("at least, since not all of the {count} sampled writes were found")
+                let needed = tally_history::samples_for_upper_bound(metric.function.share()?);
+                format!(
+                    "at least {}, from {count} sampled writes; an upper bound needs more than {needed} that are found",
+                    show(low)
+                )
             })
         })
     }
