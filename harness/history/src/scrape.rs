@@ -38,24 +38,30 @@ impl Scrapes {
         self.0.iter().any(|scrape| scrape.values.contains_key(name))
     }
 
-    /// The values of a metric in `spans`, and how many of its scrapes failed there without overlapping one of `faults`.
+    /// The values of a metric in `spans`, and how many of its scrapes gave none there without one of `faults` to explain it.
+    ///
+    /// Many libraries show a series only after its first event. So it may be absent from the start of the trial or of a fault
+    /// until it appears, but it may not vanish.
     pub(crate) fn within(
         &self,
         name: &str,
         spans: &[Window],
         faults: &[Window],
     ) -> (Vec<(Bounds, u64)>, u64) {
-        let (mut values, mut unexplained) = (Vec::new(), 0);
-        for scrape in self
-            .0
-            .iter()
-            .filter(|scrape| Window::any_contains(spans, scrape.sent))
-        {
-            let is_explained = |fault: &Window| fault.from <= scrape.at && scrape.sent < fault.to;
-            match scrape.values.get(name) {
-                Some(Some(value)) => values.push((Bounds::exactly(*value), 1)),
-                Some(None) if scrape.error.is_some() && !faults.iter().any(is_explained) => unexplained += 1,
-                _ => {}
+        let (mut values, mut unexplained, mut may_be_absent, mut previous) = (Vec::new(), 0, true, 0);
+        for scrape in &self.0 {
+            let Some(value) = scrape.values.get(name) else {
+                continue;
+            };
+            let has_fault_since =
+                |time| (faults.iter()).any(|fault| fault.from <= scrape.at && time < fault.to);
+            may_be_absent = value.is_none() && (may_be_absent || has_fault_since(previous));
+            let is_explained = has_fault_since(scrape.sent) || (may_be_absent && scrape.error.is_none());
+            previous = scrape.sent;
+            match value {
+                _ if !Window::any_contains(spans, scrape.sent) => {}
+                Some(value) => values.push((Bounds::exactly(*value), 1)),
+                None => unexplained += u64::from(!is_explained),
             }
         }
         (values, unexplained)
@@ -108,6 +114,18 @@ mod tests {
             error: value.is_none().then(|| "refused".to_owned()),
         };
         Scrapes(values.iter().map(scrape).collect())
+    }
+
+    #[test]
+    fn a_series_may_appear_late_but_not_vanish() {
+        let mut scrapes = scrapes(&[(0, None), (1, Some(1.0)), (2, None), (3, None), (4, Some(1.0))]);
+        scrapes.0.iter_mut().for_each(|scrape| scrape.error = None);
+        let restart = Window {
+            from: 2 * SECOND,
+            to: 2 * SECOND + 1,
+        };
+        assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[]).1, 2);
+        assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[restart]).1, 0);
     }
 
     #[test]

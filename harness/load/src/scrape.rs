@@ -21,6 +21,8 @@ use crate::{address, origins};
 
 /// A scrape that takes longer has failed.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// So many nanoseconds before the load's end, a scrape that is a little late still counts as one of the load.
+const LAST_SCRAPE_LEAD: u64 = 50_000_000;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One endpoint.
@@ -147,7 +149,7 @@ impl<'a> Scraper<'a> {
             };
             trial.write(|writer| writer.lines(SCRAPES)?.line(&line));
             previous = matches.map(|matches| (at, matches));
-            due = (at / every + 1) * every;
+            due = next_due(at, every, trial.plan.measure_end());
         }
     }
 
@@ -167,6 +169,13 @@ impl<'a> Scraper<'a> {
         };
         unmatched.map(warning).collect()
     }
+}
+
+/// When the first scrape after `now` is due. The schedule counts back from just before `load_end`, when a growing value is highest.
+/// No two scrapes are closer than half of `every`, which keeps a rate meaningful.
+fn next_due(now: u64, every: u64, load_end: u64) -> u64 {
+    let (earliest, offset) = (now + every / 2, load_end.saturating_sub(LAST_SCRAPE_LEAD) % every);
+    earliest.saturating_sub(offset).next_multiple_of(every) + offset
 }
 
 /// Without the `# TYPE` lines, a histogram's buckets and a summary's quantiles are series like any other.
@@ -233,6 +242,13 @@ mod tests {
                 .unwrap_err()
                 .starts_with("2 line(s)")
         );
+    }
+
+    #[test]
+    fn the_end_of_the_load_is_scraped() {
+        let next = |now: &u64| Some(next_due(now + 1, 1_000_000_000, 3_200_000_000));
+        let due = std::iter::successors(Some(0), next).map(|nanos| nanos / 1_000_000);
+        assert_eq!(due.take(4).collect::<Vec<_>>(), [0, 1_150, 2_150, 3_150]);
     }
 
     #[test]
