@@ -540,7 +540,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         Some(read) => read.detail.clone(),
     };
     if let Some(successful_read) = successful_read {
-        detail += &format!("; found after {:.3} s", successful_read.at as f64 / 1e9);
+        detail += &format!("; found {:.3} s into the trial", successful_read.at as f64 / 1e9);
     }
     if let (Some(miss), State::Missed(_)) = (deciding_read, verdict.state) {
         detail += &describe_nodes(miss, lines, trial).unwrap_or_default();

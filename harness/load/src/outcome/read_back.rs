@@ -81,7 +81,13 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
     let is_answer = is_expected || (status.is_success() && status != Status::Http(202));
     if status.leaves_existence_unknown() || !is_answer {
         let why = format!("the status is {status}, which does not say whether the write is there");
-        return (Found::Unknown, why);
+        let is_redirect = matches!(status, Status::Http(301..=303 | 307 | 308));
+        let hint = if is_redirect {
+            " (`redirects` in [target] follows it)"
+        } else {
+            ""
+        };
+        return (Found::Unknown, why + hint);
     }
 
     let judge = |took| {

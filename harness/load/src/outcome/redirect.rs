@@ -55,7 +55,9 @@ impl<'a> Redirect<'a> {
             Some(status) => format!("status == {status} && header('location') contains '{shared}'"),
             None => format!("response.url contains '{shared}'"),
         };
-        format!("no check accepts its redirect to `{page}`; if that is the right page, check `{check}`")
+        format!(
+            "no check accepts its redirect to `{page}`; if that is the right page, check `{check}`, without any part that changes"
+        )
     }
 
     /// Marks the unsuccessful `done` as a denial. Only a read has certainly had no effect: of a write, it may be the confirmation
