@@ -55,8 +55,8 @@ fn three_threads_send_what_one_sends_and_find_a_loss() {
     for load in [
         format!("pattern = 'constant'\nrate = '20/s'\n{request}"),
         format!("pattern = 'constant'\nrate = '20/s'\n{step}"),
-        format!("users = 6\niterations = 24\n{request}"),
-        format!("users = 6\niterations = 24\n{step}"),
+        format!("users = 7\niterations = 24\n{request}"),
+        format!("users = 7\niterations = 24\n{step}"),
     ] {
         let ((alone, of_one), (divided, of_three)) = (run(1, &load, ""), run(3, &load, ""));
         alone.expect_of_run(0);
@@ -88,7 +88,7 @@ fn large_responses_are_checked_like_small_ones() {
         });
         let text = format!(
             "version = 1\nname = 'shop'\nphases = {{ warmup = '0s', measure = '9s' }}\ntarget.url = 'http://{}'\n\
-             [[load]]\nname = 'read'\nusers = 4\niterations = 40\nrequest = 'GET /{{{{ n }}}}'\ncheck = \"body contains 'ok '\"\n",
+             [[load]]\nname = 'read'\nusers = 4\niterations = 40\nrequest = 'GET /{{{{ n }}}}'\ncheck = \"body matches '^ok '\"\n",
             server.address
         );
         let sandbox = Sandbox::new();

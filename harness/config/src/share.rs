@@ -49,6 +49,19 @@ impl Share {
             .saturating_add(self.index as u64)
     }
 
+    /// Like [`Self::len`] for the iterations of a closed loop. Those are numbered in rounds of all its `users`, of which this part
+    /// has every n-th. So a part with more users has more iterations.
+    pub const fn len_by_users(self, total: u64, users: u64) -> u64 {
+        total / users * self.len(users) + self.len(total % users)
+    }
+
+    /// Like [`Self::nth`] for the iterations of [`Self::len_by_users`]. This part must have one of the `users`.
+    #[inline]
+    pub const fn nth_by_users(self, position: u64, users: u64) -> u64 {
+        let own = self.len(users);
+        position / own * users + self.nth(position % own)
+    }
+
     /// This part divided into `pieces` interleaved ones.
     pub fn split(self, pieces: u32) -> impl Iterator<Item = Self> {
         (0..pieces).map(move |piece| Self {
@@ -86,6 +99,14 @@ mod tests {
             prop_assert_eq!(union, (0..total).collect::<Vec<_>>());
             let sizes = parts.iter().map(|part| part.len(total));
             prop_assert!(sizes.clone().max().unwrap_or(0) - sizes.min().unwrap_or(0) <= 1);
+        }
+
+        #[test]
+        fn all_parts_have_every_iteration_once(total in 0_u64..2_000, of in 1_u32..9, users in 1_u64..20) {
+            let of_part = |part: Share| (0..part.len_by_users(total, users)).map(move |place| part.nth_by_users(place, users));
+            let mut union: Vec<u64> = Share::ALL.split(of).flat_map(of_part).collect();
+            union.sort_unstable();
+            prop_assert_eq!(union, (0..total).collect::<Vec<_>>());
         }
     }
 

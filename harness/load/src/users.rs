@@ -110,6 +110,8 @@ struct Users<'a> {
     think: Think,
     seed: u64,
     is_open_loop: bool,
+    /// The users of all threads and agents, by which the iterations are numbered.
+    all_users: u64,
     users: Vec<User>,
     /// By id: the part of a response that had arrived when its attempt failed.
     partial: BTreeMap<u32, Response>,
@@ -150,23 +152,21 @@ impl<'a> Users<'a> {
         let plan = requests.numbers.plan;
         let bound = requests.loads.load(load);
         let pattern = &plan.loads[usize::from(load)].pattern;
-        let rows = bound
-            .max_iterations()
-            .map_or(u64::MAX, |rows| requests.share.len(rows));
-        // The total numbers of iterations and users, if both are fixed. The iterations are divided among agents as
-        // their users are. Those of an open load are in its schedule.
-        let fixed_totals = match requests.overtime {
-            Some(_) => None,
-            None => bound
-                .iterations
-                .count(pattern)
-                .zip(pattern.max_users().map(u64::from)),
+        // An open loop is divided as if each part had one user.
+        let all_users = u64::from(pattern.max_users().unwrap_or(requests.share.parts()).max(1));
+        // An ordinal has 32 bits.
+        let own_part = |total: Option<u64>| {
+            requests
+                .share
+                .len_by_users(total.unwrap_or(u32::MAX.into()), all_users)
         };
+        let rows = own_part(bound.max_iterations());
+        // The iterations of an open load are in its schedule.
+        let is_planned_closed_loop = requests.overtime.is_none() && pattern.max_users().is_some();
+        let iterations = (bound.iterations.count(pattern)).filter(|_| is_planned_closed_loop);
         let first_ordinal = requests.overtime.map_or(0, |overtime| overtime.first_ordinal);
         behavior.skip_iterations(first_ordinal);
-        let assigned_iterations = fixed_totals.map_or(u64::MAX, |(count, users)| {
-            count / users * requests.share.len(users) + requests.share.len(count % users)
-        });
+        let assigned_iterations = own_part(iterations);
 
         let mut users = Self {
             requests,
@@ -182,6 +182,7 @@ impl<'a> Users<'a> {
             think: think.unwrap_or(Think::fixed(Duration::from_nanos(requests.think))),
             seed: Stream::new(plan.seed, &plan.loads[usize::from(load)].name, "users").word(),
             is_open_loop: requests.mode() == Loop::Open,
+            all_users,
             users: Vec::new(),
             partial: BTreeMap::new(),
             due_queue: BinaryHeap::new(),
@@ -213,7 +214,6 @@ impl<'a> Users<'a> {
             Loop::Open => users.set_next_arrival(users.iterations_begun),
             Loop::Closed { users: count, .. } => {
                 let total_users = pattern.max_users().unwrap_or(count);
-                let iterations = fixed_totals.map(|(iterations, _)| iterations);
                 let spread = start::spread(bound, users.think, total_users, iterations, plan.measure_end());
                 for user in 0..count {
                     users.add_user();
@@ -347,7 +347,7 @@ impl<'a> Users<'a> {
         self.set_active(user, true);
         let state = &mut self.users[user as usize];
         let share = self.requests.share;
-        let ordinal = share.nth(self.iterations_begun);
+        let ordinal = share.nth_by_users(self.iterations_begun, self.all_users);
         let global_user = share.nth(user.into());
         // Selects the random numbers of the iteration, independently of timing.
         let index = if self.is_open_loop {
@@ -622,7 +622,7 @@ impl Script for Users<'_> {
         let partial = self.partial.remove(&id);
         self.behavior
             .observe((user, lane), request, &exchange, partial.as_ref());
-        if let Some(bytes) = Unchecked::size(&exchange).filter(|_| self.outbox.takes_unchecked())
+        if let Some(bytes) = Unchecked::size(&exchange, self.bound).filter(|_| self.outbox.takes_unchecked())
             && let Some(cookies) = self.behavior.defer_checks(user)
         {
             let due = self.due_after(user, None, sent);

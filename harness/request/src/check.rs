@@ -307,6 +307,16 @@ impl BoundCheck {
         })
     }
 
+    /// Whether it reads JSON or applies a pattern, which costs far more for each byte than a search or a copy.
+    pub fn parses(&self) -> bool {
+        self.root.any(&mut |node| {
+            matches!(
+                node,
+                Node::Regex(_) | Node::Matches { .. } | Node::Json(_) | Node::Count(_)
+            )
+        })
+    }
+
     /// An error message if the condition reads a field that the response type of the gRPC `call` does not have.
     pub fn unknown_field_error(&self, call: &Call) -> Option<String> {
         let mut message = None;

@@ -2,11 +2,12 @@
 
 use tally_clients::Exchange;
 use tally_history::Iteration;
+use tally_request::BoundCheck;
 use tally_secrets::with_issued;
 
 use super::behavior::ending_after;
 use crate::outcome::{Completed, complete};
-use crate::requests::{BoundLoads, RequestPosition};
+use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
 
 /// A smaller response is cheaper to check than to hand to another thread.
 const MIN_DEFERRED_BYTES: usize = 4 << 10;
@@ -23,10 +24,13 @@ pub(super) struct Unchecked {
 }
 
 impl Unchecked {
-    /// The bytes that the response of `exchange` holds, if it is worth handing over.
-    pub(super) fn size(exchange: &Exchange) -> Option<usize> {
+    /// The bytes that the response of `exchange` holds, if the checks of `load` cost more than handing it over. That
+    /// takes its buffer out of the cache, and costs about as much as a search of it.
+    pub(super) fn size(exchange: &Exchange, load: &BoundLoad) -> Option<usize> {
         let response = exchange.response.as_ref()?;
-        let is_costly = response.body_len() >= MIN_DEFERRED_BYTES || response.is_encoded();
+        let any = |is_so: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| is_so(check));
+        let is_costly = (response.is_encoded() && any(BoundCheck::asks_body))
+            || (response.body_len() >= MIN_DEFERRED_BYTES && any(BoundCheck::parses));
         is_costly.then(|| response.head().len() + response.body_len())
     }
 
