@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_config::{Experiment, MAX_OPEN_SERVICE, Scenario, Service, TOO_FEW_REQUESTS, amount_keys};
 use tally_output::{Exit, Output};
-use tally_runner::capacity::RateSearch;
+use tally_runner::capacity::{Attempt, RateSearch};
 use tally_runner::comparison::publish;
 use tally_runner::run::{Settings, seed, set_flags};
 use tally_workloads::{Pattern, Rate};
@@ -77,8 +77,14 @@ impl<'a> ScalableExperiment<'a> {
         self.rates.iter().sum()
     }
 
-    /// The experiment's text at a total of `rate` arrivals per second. With `is_long`, the measured phase is twice as long.
-    fn source(&self, rate: u64, is_long: bool, earlier_runs: u32) -> String {
+    /// The experiment's text for one run, whose rate is the total of arrivals per second.
+    fn source(&self, attempt: Attempt) -> String {
+        let Attempt {
+            rate,
+            is_long,
+            earlier_runs,
+            min_warmup,
+        } = attempt;
         let mut file = self.file.clone();
         let phases = self.original.phases;
         // With one seed, every run would repeat the generated values of the first, such as its UUIDs.
@@ -87,7 +93,7 @@ impl<'a> ScalableExperiment<'a> {
             seed(self.original.seed, earlier_runs).cast_signed().into(),
         );
         let times = [
-            ("warmup", self.warmup),
+            ("warmup", self.warmup.max(min_warmup)),
             ("measure", phases.measure * if is_long { 2 } else { 1 }),
             ("drain", phases.drain),
         ];
@@ -164,8 +170,8 @@ pub(crate) fn run(
     };
 
     let parse = |source: &str| tally_config::parse_with(source, &overrides, &tally_runner::registry().format);
-    let at_rate = |rate, is_long, earlier_runs| {
-        let source = scalable.source(rate, is_long, earlier_runs);
+    let at_rate = |attempt: Attempt| {
+        let (source, rate) = (scalable.source(attempt), attempt.rate);
         let mut experiment = parse(&source).map_err(|problems| {
             output.diagnostics(&format!("the experiment at {rate}/s"), &source, &problems);
             Exit::BadInput
@@ -196,8 +202,11 @@ pub(crate) fn run(
 
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let is_too_low = |rate: &u64| {
-        parse(&scalable.source(*rate, false, 0))
-            .is_err_and(|problems| problems.iter().any(|problem| problem.code == TOO_FEW_REQUESTS))
+        parse(&scalable.source(Attempt {
+            rate: *rate,
+            ..Attempt::default()
+        }))
+        .is_err_and(|problems| problems.iter().any(|problem| problem.code == TOO_FEW_REQUESTS))
     };
     // This is a binary search, which counts the rates that are too low.
     let lowest_rate = (1..highest_rate).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;

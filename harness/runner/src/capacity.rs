@@ -6,20 +6,22 @@ mod search;
 
 use std::ops::RangeInclusive;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tally_config::Experiment;
 use tally_history::{RunReader, Utilization, Window};
 use tally_output::{Exit, Output};
 use tally_reports::{Capacity, RateRun, unit};
 
-use self::judge::{Concurrency, Sustained, judge};
+use self::judge::{Concurrency, Sustained, judge, measured_seconds, was_warming_up};
 use self::search::{Next, deciding_run, next};
 use crate::comparison::link;
 use crate::run::{Interrupt, Settings, execute};
 
 /// A search usually takes 10 to 20 runs. One that takes this many has contradictory results.
 const MAX_RUNS: usize = 40;
+/// How often a search lengthens the warm-up of a service that needs more.
+const MAX_LONGER_WARMUPS: u32 = 3;
 /// The explanation for a search in which the highest allowed rate held.
 const AT_MAX_RATE: &str = "That is the most that `max_rate` (--max-rate) and the limit of requests per run allow, so the service may sustain more.";
 
@@ -40,18 +42,43 @@ pub struct RateSearch<'a> {
     pub directory: &'a Path,
 }
 
+/// What one run of a search is to be.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Attempt {
+    /// Its rate.
+    pub rate: u64,
+    /// Whether it is measured for twice as long.
+    pub is_long: bool,
+    /// How many runs came before it.
+    pub earlier_runs: u32,
+    /// The shortest warm-up that the service is known to need.
+    pub min_warmup: Duration,
+}
+
+/// What a search has learnt about the service, besides the results of its runs.
+#[derive(Debug)]
+struct Learnt {
+    concurrency: Concurrency,
+    /// The next run, except for its rate and length.
+    next: Attempt,
+    longer_warmups: u32,
+}
+
 impl RateSearch<'_> {
-    /// Runs the search. `experiment_at_rate` makes the source and the experiment from a rate, whether to run for twice as long,
-    /// and the number of earlier runs.
+    /// Runs the search. `experiment_of` makes the source and the experiment of each run.
     pub fn run(
         &self,
-        experiment_at_rate: impl Fn(u64, bool, u32) -> Result<(String, Experiment), Exit>,
+        experiment_of: impl Fn(Attempt) -> Result<(String, Experiment), Exit>,
         output: &Output,
     ) -> (Exit, Capacity) {
         let interrupt = Interrupt::listen();
-        let mut concurrency = Concurrency {
-            connections: self.connections,
-            unloaded_service_time: f64::INFINITY,
+        let mut learnt = Learnt {
+            concurrency: Concurrency {
+                connections: self.connections,
+                unloaded_service_time: f64::INFINITY,
+            },
+            next: Attempt::default(),
+            longer_warmups: 0,
         };
         let mut capacity = Capacity {
             of_iterations: self.requests_per_iteration.is_some(),
@@ -78,10 +105,9 @@ impl RateSearch<'_> {
                 confirms,
                 ..RateRun::default()
             };
-            let attempted =
-                experiment_at_rate(rate, confirms, capacity.runs.len() as u32).and_then(|input| {
-                    self.attempt(run, &input, &mut concurrency, &mut capacity, interrupt, output)
-                });
+            (learnt.next.rate, learnt.next.is_long) = (rate, confirms);
+            let attempted = experiment_of(learnt.next)
+                .and_then(|input| self.attempt(run, &input, &mut learnt, &mut capacity, interrupt, output));
             if let Some(exit) = interrupt.exit().or(attempted.err()) {
                 capacity.sentence = format!(
                     "The search stopped at {}/s, before it had a result.",
@@ -91,6 +117,11 @@ impl RateSearch<'_> {
             }
         };
 
+        if learnt.longer_warmups > 0 {
+            let warmup = unit::nanos(tally_base::nanos(learnt.next.min_warmup));
+            capacity.sentence +=
+                &format!(" The service was slow after its start, so the warm-up was raised to {warmup}.");
+        }
         capacity.verdict = exit.word().to_owned();
         capacity.exit_code = exit.code();
         (exit, capacity)
@@ -102,7 +133,7 @@ impl RateSearch<'_> {
         &self,
         mut run: RateRun,
         (source, experiment): &(String, Experiment),
-        concurrency: &mut Concurrency,
+        learnt: &mut Learnt,
         capacity: &mut Capacity,
         interrupt: Interrupt,
         output: &Output,
@@ -124,6 +155,8 @@ impl RateSearch<'_> {
         // The empty name selects the measure phase.
         let window = trial.summary.window("").ok_or(Exit::Bug)?;
 
+        learnt.next.earlier_runs += 1;
+        let concurrency = &mut learnt.concurrency;
         if window.service.count > 0 {
             concurrency.unloaded_service_time = concurrency.unloaded_service_time.min(window.service.mean);
         }
@@ -137,6 +170,12 @@ impl RateSearch<'_> {
             Sustained::NotOffered(reason) => (None, reason.to_owned()),
             Sustained::Unknown(reason) => (None, reason),
         };
+        let needs_warmup = run.held == Some(false)
+            && learnt.longer_warmups < MAX_LONGER_WARMUPS
+            && was_warming_up(&measured_seconds(trial));
+        if needs_warmup {
+            run.reason += "; but it got better, so the warm-up is raised";
+        }
         run.sent = window.counts.sent;
         run.succeeded = window.counts.answered;
         let has_valid_latency = trial.validity().is_valid() && run.held.is_some();
@@ -159,7 +198,7 @@ impl RateSearch<'_> {
 
         let line = format!(
             "run {} at {}/s: {}",
-            capacity.runs.len() + 1,
+            learnt.next.earlier_runs,
             unit::count(run.rate),
             run.word()
         );
@@ -174,6 +213,13 @@ impl RateSearch<'_> {
         capacity.url = breakdown.map_or_else(String::new, |breakdown| breakdown.url.clone());
         capacity.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
         capacity.runs.push(run);
+        if needs_warmup {
+            let phases = experiment.phases;
+            learnt.next.min_warmup = 2 * phases.warmup + Duration::from_secs(phases.measure.as_secs() / 2);
+            learnt.longer_warmups += 1;
+            // Every failure so far may have been that of a cold service.
+            capacity.runs.retain(|run| run.held == Some(true));
+        }
 
         // A server that outlives the run may still be working on the requests that timed out.
         if window.counts.timeout > 0

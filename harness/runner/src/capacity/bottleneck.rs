@@ -114,7 +114,9 @@ fn saturated(run: &RateRun) -> Option<Bottleneck> {
             &clause,
         ));
     }
-    if let Some(used) = highest(run, |used| used.busiest_thread, FULL) {
+    // A thread that waits for its helpers now and then, as for a garbage collector, is full at a little less.
+    let busiest = highest(run, |used| used.busiest_thread, MOSTLY);
+    if let Some(used) = busiest.filter(|used| used.cpu >= FULL) {
         let clause = format!(
             "one thread of `{}` was saturated: it used {} of a CPU, while {} of the machine was idle",
             used.program,
@@ -218,6 +220,7 @@ mod tests {
             (0.0, [3.5, 0.95, 1.0, 0.0], Resource::Cpus, "db"),
             (3.0, [0.5, 0.2, 1.0, 0.0], Resource::Cpus, ""),
             (0.0, [1.3, 0.98, 1.0, 0.1], Resource::Thread, "db"),
+            (0.0, [1.0, 0.85, 1.0, 0.0], Resource::Thread, "db"),
             (0.0, [0.1, 0.1, 0.1, 0.9], Resource::Disk, "db"),
             (0.0, [1.02, 0.2, 1.0, 0.0], Resource::OneCpu, "db"),
             (0.0, [0.5, 0.5, 1.0, 0.0], Resource::CpuWait, "db"),

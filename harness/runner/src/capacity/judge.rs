@@ -10,6 +10,9 @@ use crate::run::worst;
 /// causes this much.
 const MIN_BACKLOG_GROWTH: f64 = 0.02;
 
+/// A first second that is slower by fewer nanoseconds than this may be noise.
+const MIN_COLD_DELAY: u64 = 20_000_000;
+
 const OUT_OF_CONNECTIONS: &str = "all connections were in use; raise --connections";
 const OUT_OF_CPU: &str = "Tally ran short of CPU; give it a machine of its own";
 const LATE: &str = "the generator was late";
@@ -33,6 +36,29 @@ pub(super) struct Concurrency {
     pub(super) unloaded_service_time: f64,
 }
 
+/// The whole seconds of the measure phase.
+pub(super) fn measured_seconds(trial: &TrialReport) -> Vec<&Second> {
+    let measured = trial.measure_phase().map_or(0..0, |span| {
+        span.from.div_ceil(1_000_000_000)..span.to / 1_000_000_000
+    });
+    let all = trial.summary.seconds.iter();
+    all.filter(|second| measured.contains(&second.second)).collect()
+}
+
+/// Whether the service got better during a run: its backlog shrank, or the first second was far worse than the second half.
+/// An overloaded service gets worse, or stays as bad.
+pub(super) fn was_warming_up(seconds: &[&Second]) -> bool {
+    let [first, _, ..] = seconds else {
+        return false;
+    };
+    let later = &seconds[seconds.len() / 2..];
+    let has_errors = |second: &&Second| second.failed + second.refused > 0;
+    let was_far_slower = |second: &&Second| first.p99 >= 3 * second.p99 + MIN_COLD_DELAY;
+    let backwards: Vec<u64> = seconds.iter().rev().map(|second| second.p50).collect();
+    !later.iter().any(has_errors)
+        && (has_errors(first) || later.iter().all(was_far_slower) || backlog(&backwards).is_some())
+}
+
 /// Whether the rate held, and why not.
 pub(super) fn judge(
     rate: u64,
@@ -41,23 +67,16 @@ pub(super) fn judge(
     trial: &TrialReport,
     concurrency: Concurrency,
 ) -> Sustained {
-    let measured_seconds = trial.measure_phase().map_or(0..0, |span| {
-        span.from.div_ceil(1_000_000_000)..span.to / 1_000_000_000
-    });
-    let seconds: Vec<&Second> = trial
-        .summary
-        .seconds
-        .iter()
-        .filter(|second| measured_seconds.contains(&second.second))
-        .collect();
+    let seconds = measured_seconds(trial);
 
+    let backlog = backlog(&seconds.iter().map(|second| second.p50).collect::<Vec<_>>());
+    let has_kept_up = exit == Exit::Pass && backlog.is_none();
     // A rate that was not sent on time was not tested, whatever the expectations say.
     let exit = match exit {
         Exit::Pass if !trial.generator.valid => Exit::Inconclusive,
         exit => exit,
     };
-    let backlog = backlog(&seconds.iter().map(|second| second.p50).collect::<Vec<_>>());
-    if exit == Exit::Pass && backlog.is_none() {
+    if has_kept_up && trial.generator.valid {
         return Sustained::Yes;
     }
 
@@ -70,7 +89,12 @@ pub(super) fn judge(
         })
     };
     // The empty name selects the measure phase.
-    let service_time_p99 = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
+    let window = trial.summary.window("");
+    let service_time_p99 = window.map_or(0, |window| window.service.p99) as f64;
+    let errors = window.into_iter().flat_map(|window| &window.failures);
+    let commonest_error = (errors.max_by_key(|cause| cause.count)).map_or_else(String::new, |cause| {
+        format!("; the commonest error was {}", cause.label())
+    });
     let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
 
     match (exit, backlog) {
@@ -78,7 +102,7 @@ pub(super) fn judge(
         _ if fills_connections(concurrency.unloaded_service_time, 0.95) => {
             Sustained::NotOffered(OUT_OF_CONNECTIONS)
         }
-        (Exit::Fail, _) => Sustained::No(reason),
+        (Exit::Fail, _) => Sustained::No(reason + &commonest_error),
         _ if trial.generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
         (Exit::Pass, Some(backlog)) => Sustained::No(backlog),
         _ if trial.generator.valid => Sustained::Unknown(reason),
@@ -86,7 +110,12 @@ pub(super) fn judge(
         _ if fills_connections(service_time_p99, 0.9)
             && service_time_p99 > 2.0 * concurrency.unloaded_service_time =>
         {
-            Sustained::No("responses slowed down until all connections were waiting".to_owned())
+            // A pause that the expectations allow is no failure, although it takes more connections than Tally had.
+            if has_kept_up {
+                Sustained::NotOffered(OUT_OF_CONNECTIONS)
+            } else {
+                Sustained::No("responses slowed down until all connections were waiting".to_owned())
+            }
         }
         _ => Sustained::NotOffered(LATE),
     }
@@ -115,6 +144,31 @@ fn backlog(medians: &[u64]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_run_that_gets_better_was_warming_up() {
+        let of = |millis_and_errors: &[(u64, u64)]| {
+            let second = |&(millis, failed): &(u64, u64)| Second {
+                p50: millis * 1_000_000,
+                p99: millis * 1_000_000,
+                failed,
+                ..Second::default()
+            };
+            let seconds: Vec<_> = millis_and_errors.iter().map(second).collect();
+            was_warming_up(&seconds.iter().collect::<Vec<_>>())
+        };
+        assert!(of(&[(300, 0), (9, 0)]) && of(&[(5, 7), (5, 0)]) && of(&[(900, 0), (700, 0), (500, 0)]));
+        for overloaded in [
+            &[(9, 0), (300, 0)][..],
+            &[(900, 0), (800, 0)],
+            &[(300, 0), (9, 7)],
+            &[(5, 7), (5, 7)],
+            &[(9, 0), (1, 0)],
+            &[(300, 7)],
+        ] {
+            assert!(!of(overloaded), "{overloaded:?}");
+        }
+    }
 
     #[test]
     fn only_steady_growth_is_a_backlog() {

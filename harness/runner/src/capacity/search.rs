@@ -28,9 +28,10 @@ pub(super) enum Next {
 }
 
 /// The run that decides about `rate`: the last one that could tell. A confirmation overrides the shorter runs before it.
+/// If none could tell, the generator is the limit only if it was that in each.
 pub(super) fn deciding_run(runs: &[RateRun], rate: u64) -> Option<&RateRun> {
     let runs_at_rate = runs.iter().filter(|run| run.rate == rate);
-    runs_at_rate.max_by_key(|run| (run.confirms, run.held.is_some()))
+    runs_at_rate.max_by_key(|run| (run.confirms, run.held.is_some(), !run.is_generator_limit))
 }
 
 /// Whether the gap between the rate `low`, which held, and the run `high`, which did not, is still too wide.
@@ -158,6 +159,15 @@ mod tests {
             search(|_, rate, is_long| Some(rate <= if is_long { 600 } else { 730 })),
             600,
         );
+    }
+
+    #[test]
+    fn one_late_run_does_not_blame_the_generator() {
+        let runs = [false, false, true].map(|is_generator_limit| RateRun {
+            is_generator_limit,
+            ..RateRun::default()
+        });
+        assert!(!deciding_run(&runs, 0).unwrap().is_generator_limit);
     }
 
     #[test]
