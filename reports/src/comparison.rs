@@ -213,8 +213,13 @@ impl Comparison {
         };
         let of_gate = |passed| {
             let gate = self.gates.iter().find(|gate| gate.passed == passed)?;
+            let verb = if passed.is_some() {
+                "fails"
+            } else {
+                "is undecided at"
+            };
             Some(format!(
-                "{} under the gate `{}`: {}",
+                "{} {verb} the gate `{}`: {}",
                 gate.arm, gate.fail_if, gate.shown
             ))
         };

@@ -290,7 +290,7 @@ fn an_estimate_that_differs_from_the_medians_is_explained() {
     };
     let even = sentence([1.0; 6], [2.5; 6]);
     assert!(
-        even.ends_with("(2.5 times slower, 95 % interval 2.5 to 2.5)."),
+        even.ends_with(" is 2.5 times slower, 95 % interval 2.5 to 2.5)."),
         "{even}"
     );
     let uneven = sentence([4.0, 4.0, 8.0, 8.0, 30.0, 30.0], [0.5, 0.5, 4.0, 4.0, 5.0, 5.0]);

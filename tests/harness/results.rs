@@ -189,7 +189,11 @@ fn a_gate_fails_the_arm_that_is_worse_and_needs_enough_trials() {
     assert_eq!([&gates[0]["passed"], &gates[1]["passed"]], [false, true]);
     assert_has(
         &std::fs::read_to_string(sandbox.path("gate.xml")).unwrap(),
-        &["fail if get: success_rate", "failures=\"1\""],
+        &[
+            "fail if get: success_rate",
+            "failures=\"1\"",
+            "<failure type=\"FAIL\"",
+        ],
     );
     // An arm without a success has no latency, which is no pass.
     for (gate, code) in [
@@ -241,7 +245,10 @@ fn a_gate_adds_trials_until_it_is_decided() {
             [word; 2]
         );
         let read = |path: &str| std::fs::read_to_string(sandbox.path(path)).unwrap();
-        assert_eq!(read("gate.xml").contains("<error"), code == 3);
+        assert_eq!(
+            read("gate.xml").contains("<error type=\"INCONCLUSIVE\""),
+            code == 3
+        );
         assert!(read("runs/comparisons/latest/summary.txt").starts_with(word));
         assert!(read("runs/comparisons/latest/comparison.html").contains(word));
     }
@@ -289,6 +296,27 @@ fn no_gate_passes_an_arm_that_times_out_or_fails() {
     sandbox
         .tally(&["compare", "--fail-if", "goodput < -1000"])
         .expect(1);
+}
+
+/// The server refuses the first five requests of each run.
+#[test]
+#[ignore = "long: run with --ignored"]
+fn a_cold_start_is_not_the_capacity() {
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        let n: u32 = request.split(['/', ' ']).nth(2).unwrap().parse().unwrap_or(5);
+        response(if n < 5 { "503 Starting" } else { "200 OK" }, "", b"")
+    });
+    let line = format!(
+        "load http://{}/{{{{n}}}} --find-rate --rate 20/s --max-rate 20/s --for 2s --json",
+        server.address
+    );
+    let done = sandbox.tally(&line.split(' ').collect::<Vec<_>>());
+    if done.err.contains("cannot tell") || done.err.contains("backlog") {
+        return skip("the capacity search: the machine was busy");
+    }
+    assert_has(&done.err, &["503", "the warm-up is raised"]);
+    assert_eq!(done.expect(3).json()["capacity"]["holds_at"], 20);
 }
 
 /// The server accepts 20 requests per run, so 6/s holds for two seconds, but only 5/s for four.

@@ -395,7 +395,7 @@ impl Durability {
             .iter()
             .filter(|control| control.found != Found::Kept);
         let mut coverage = vec![Coverage::required(
-            "self-tests in which the check noticed a missing item",
+            "passed self-tests of the check",
             working_controls.count() as u64,
             "let the run finish",
         )];

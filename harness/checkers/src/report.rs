@@ -302,7 +302,7 @@ impl CheckReport {
             format!(
                 "{missed} acknowledged write(s) were not found, but may be waiting for `{dead}`, which had exited"
             ),
-            "find out why it exited; if it is restarted in production, give it that `restart` policy",
+            "find out why it exited; its `restart` policy should be the one that it has in production",
         );
         for result in &mut self.checkers {
             if result.validity == Validity::Violated && result.metrics.contains(&Metric::Lost) {

@@ -239,7 +239,7 @@ enum Quantity {
     Cost,
 }
 
-/// The end of a sentence that gave two medians: ` (4.6 times faster, 95 % interval 4 to 5.3).`
+/// The end of a sentence that gave two medians: ` (new is 4.6 times faster, 95 % interval 4 to 5.3).`
 fn difference_clause(
     comparison: &Comparison,
     metric: &MetricResult,
@@ -262,7 +262,16 @@ fn difference_clause(
         Pairing::Paired => "; estimated pair by pair, not from these medians",
         Pairing::Unpaired => "; estimated trial against trial, not from these medians",
     };
-    format!(" ({}{basis}).", describe_difference(difference, quantity))
+    let label = &comparison.arms[arm].label;
+    let verb = if quantity == Quantity::Latency {
+        "is"
+    } else {
+        "uses"
+    };
+    format!(
+        " ({label} {verb} {}{basis}).",
+        describe_difference(difference, quantity)
+    )
 }
 
 /// `4.6 times faster, 95 % interval 4 to 5.3`, `6 % more in the only trial`.

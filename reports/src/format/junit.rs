@@ -75,9 +75,15 @@ impl<'a> JunitSuite<'a> {
                 .clone()
                 .find(|word| Verdict::from_word(word) == Verdict::Unsafe);
             let worst = unsafe_word.or_else(|| words.next());
+            let has_gate =
+                |passed| (comparison.gates.iter()).any(|gate| gate.arm == arm.label && gate.passed == passed);
+            let verdict = unsafe_word
+                .or_else(|| has_gate(Some(false)).then_some("FAIL"))
+                .or(worst)
+                .or_else(|| has_gate(None).then_some("INCONCLUSIVE"));
             Self {
                 name,
-                verdict: worst.unwrap_or("PASS"),
+                verdict: verdict.unwrap_or("PASS"),
                 passed: worst.is_none(),
                 seconds: seconds / comparison.arms.len() as f64,
                 results: JunitFound::Arm(comparison, index),

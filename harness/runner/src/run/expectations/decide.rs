@@ -102,7 +102,8 @@ impl Case<'_> {
             // A pass also needs evidence that the service was healthy at the end of the window. A default leaves
             // that to the availability checker, which also has the requests after the load.
             Some(true)
-                if self.expectation.is_default
+                if (self.expectation.is_default
+                    && (has_recovered || !self.availability_is(Validity::CannotTell)))
                     || is_end_unexcused
                     || (has_recovered && decide_within(vec![final_span]).held == Some(true)) =>
             {
@@ -120,6 +121,11 @@ impl Case<'_> {
                 ),
             ),
         }
+    }
+
+    fn availability_is(self, validity: Validity) -> bool {
+        let mut results = self.trial.check.iter().flat_map(|check| &check.checkers);
+        results.any(|result| result.checker == AVAILABILITY && result.validity == validity)
     }
 
     /// Whether the expectation covers the time during faults of which none took effect. It may expect the errors or
@@ -162,9 +168,8 @@ impl Case<'_> {
         })?;
 
         // An outage may consist of slow successes, and then errors before the deadline are still excused.
-        let mut results = self.trial.check?.checkers.iter();
-        let is_availability_violated =
-            results.any(|result| result.checker == AVAILABILITY && result.validity == Validity::Violated);
+        self.trial.check?;
+        let is_availability_violated = self.availability_is(Validity::Violated);
         let mut limits = self.expectation.condition.limits();
         let has_affected_limit = limits.any(|limit| match limit {
             Limit::Latency { .. } => true,
@@ -422,7 +427,7 @@ impl Case<'_> {
         } else if metrics.iter().all(|metric| self.interval(metric, &[]).is_some())
             && let Some(observations) = self.describe_observations()
         {
-            (Reason::Imprecise, format!("cannot tell: {observations}"))
+            (Reason::Imprecise, observations)
         } else {
             (Reason::NoData, self.describe_values(None))
         };
