@@ -170,6 +170,27 @@ impl<'a> Requests<'a> {
         self.think > 0 || pauses.any(|pause| !pause.is_zero())
     }
 
+    /// The users of a closed loop, in all shares. An open loop is divided as if each share had one.
+    fn all_users(&self) -> u64 {
+        let users =
+            (self.load()).and_then(|load| self.numbers.plan.loads[usize::from(load)].pattern.max_users());
+        users.unwrap_or(self.share.parts()).max(1).into()
+    }
+
+    /// How many of the first `total` requests, iterations or rows of the load are this run's.
+    pub(crate) fn own_count(&self, total: u64) -> u64 {
+        self.share.len_by_users(total, self.all_users())
+    }
+
+    /// The index in the whole load of this run's request, iteration or row at `position`.
+    pub(crate) fn overall_index(&self, position: u64) -> u64 {
+        // This is on the path of every request, and the general case divides.
+        if self.share == Share::ALL {
+            return position;
+        }
+        self.share.nth_by_users(position, self.all_users())
+    }
+
     pub(crate) fn mode(&self) -> Loop {
         let users = match self.overtime {
             Some(overtime) => overtime.users,
@@ -202,9 +223,9 @@ impl Source for Requests<'_> {
         } else {
             load.max_iterations()
         };
-        self.share
-            .len(iteration_limit.map_or(max_requests, |iteration_limit| iteration_limit.min(max_requests)))
-            as usize
+        self.own_count(
+            iteration_limit.map_or(max_requests, |iteration_limit| iteration_limit.min(max_requests)),
+        ) as usize
     }
 
     fn is_sorted(&self) -> bool {
@@ -213,7 +234,7 @@ impl Source for Requests<'_> {
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
         let numbers = self.numbers;
-        let index = self.share.nth(index as u64);
+        let index = self.overall_index(index as u64);
         match self.dedicated_index {
             None => {
                 let Some(arrival) = numbers.shared.get(index) else {

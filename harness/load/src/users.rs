@@ -110,8 +110,6 @@ struct Users<'a> {
     think: Think,
     seed: u64,
     is_open_loop: bool,
-    /// The users of all threads and agents, by which the iterations are numbered.
-    all_users: u64,
     users: Vec<User>,
     /// By id: the part of a response that had arrived when its attempt failed.
     partial: BTreeMap<u32, Response>,
@@ -152,14 +150,8 @@ impl<'a> Users<'a> {
         let plan = requests.numbers.plan;
         let bound = requests.loads.load(load);
         let pattern = &plan.loads[usize::from(load)].pattern;
-        // An open loop is divided as if each part had one user.
-        let all_users = u64::from(pattern.max_users().unwrap_or(requests.share.parts()).max(1));
         // An ordinal has 32 bits.
-        let own_part = |total: Option<u64>| {
-            requests
-                .share
-                .len_by_users(total.unwrap_or(u32::MAX.into()), all_users)
-        };
+        let own_part = |total: Option<u64>| requests.own_count(total.unwrap_or(u32::MAX.into()));
         let rows = own_part(bound.max_iterations());
         // The iterations of an open load are in its schedule.
         let is_planned_closed_loop = requests.overtime.is_none() && pattern.max_users().is_some();
@@ -182,7 +174,6 @@ impl<'a> Users<'a> {
             think: think.unwrap_or(Think::fixed(Duration::from_nanos(requests.think))),
             seed: Stream::new(plan.seed, &plan.loads[usize::from(load)].name, "users").word(),
             is_open_loop: requests.mode() == Loop::Open,
-            all_users,
             users: Vec::new(),
             partial: BTreeMap::new(),
             due_queue: BinaryHeap::new(),
@@ -347,7 +338,7 @@ impl<'a> Users<'a> {
         self.set_active(user, true);
         let state = &mut self.users[user as usize];
         let share = self.requests.share;
-        let ordinal = share.nth_by_users(self.iterations_begun, self.all_users);
+        let ordinal = self.requests.overall_index(self.iterations_begun);
         let global_user = share.nth(user.into());
         // Selects the random numbers of the iteration, independently of timing.
         let index = if self.is_open_loop {
