@@ -36,7 +36,7 @@ topics=(
   'killed-run 3 tests/benchmarks/killed_soak.py "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
   'bottlenecks 7 deploy/kind/cluster.sh up && examples/kubernetes/image.sh checkout:1 && tests/zoo/bottlenecks.py "$TALLY"'
-  'gates 6 tests/benchmarks/gates.py "$TALLY"'
+  'gates 2 tests/benchmarks/gates.py "$TALLY" --machine quiet'
   'coordinator 1 tests/benchmarks/coordinator.py "$TALLY"'
   'containers 2 tests/benchmarks/containers.py "$TALLY"'
   'clusters 1 tests/cluster/bench.py "$TALLY"'

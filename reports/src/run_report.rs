@@ -332,6 +332,9 @@ pub struct GeneratorFacts {
     /// Whether it ran out of CPU, or took CPU that the service needed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crowded: bool,
+    /// Whether requests were late because they had to wait for a connection.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lacked_connections: bool,
     /// Requests sent by the generator's second thread, because the first was delayed.
     #[serde(default)]
     pub relieved: u64,

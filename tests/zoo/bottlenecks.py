@@ -67,8 +67,7 @@ LIMITS: dict[str, tuple[Callable[[], None], type[HTTPServer], set[str]]] = {
     "database": (query, ThreadingHTTPServer, {"thread"}),
     "pool": (use_pool, ThreadingHTTPServer, {"none"}),
     "lock": (hold_lock, ThreadingHTTPServer, {"none"}),
-    # On a fast disk the kernel's work is much of an fsync, and then nothing is full by itself.
-    "fsync": (sync, HTTPServer, {"disk", "none"}),
+    "fsync": (sync, HTTPServer, {"disk"}),
 }
 
 

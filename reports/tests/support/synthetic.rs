@@ -279,6 +279,7 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
             lag_max: 2_160_000,
             bound: 16_400_000,
             crowded: false,
+            lacked_connections: false,
             valid: true,
             realtime: true,
             relieved: 3,

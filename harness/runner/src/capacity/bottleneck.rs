@@ -19,6 +19,10 @@ const ABOUT_ONE_CPU: f64 = 1.15;
 /// The bottleneck of a search whose lowest rate that did not hold is that of `knee`; none if no cause is known.
 pub(super) fn find(runs: &[RateRun], knee: &RateRun) -> Option<Bottleneck> {
     if knee.is_generator_limit {
+        // A saturated service holds on to its connections, and then Tally is late without being the cause.
+        if let Some(found) = saturated(knee).filter(|found| found.program.is_some()) {
+            return Some(found);
+        }
         let cpu = knee.host.map(|host| format!("; {}", cpu_shares(knee, host)));
         let text = format!("Tally itself was the limit{}", cpu.unwrap_or_default());
         return Some(at(knee, Resource::Generator, None, &text));
@@ -125,7 +129,10 @@ fn saturated(run: &RateRun) -> Option<Bottleneck> {
         );
         return found(Resource::Thread, used, clause);
     }
-    if let Some(used) = highest(run, |used| used.blocked, MOSTLY) {
+    // On a fast disk, the kernel's work is much of a write. Then a thread never rests, and waits for only half of the time.
+    let is_held_by_disk =
+        |used: &&Utilization| used.blocked >= MOSTLY || used.blocked + used.runnable >= FULL;
+    if let Some(used) = highest(run, |used| used.blocked, 0.5).filter(is_held_by_disk) {
         let clause = format!(
             "`{}` was waiting for the disk: a thread was in uninterruptible sleep in {} of the samples, and it used {} of a CPU",
             used.program,
@@ -222,6 +229,8 @@ mod tests {
             (0.0, [1.3, 0.98, 1.0, 0.1], Resource::Thread, "db"),
             (0.0, [1.0, 0.85, 1.0, 0.0], Resource::Thread, "db"),
             (0.0, [0.1, 0.1, 0.1, 0.9], Resource::Disk, "db"),
+            (0.0, [0.4, 0.4, 0.5, 0.5], Resource::Disk, "db"),
+            (0.0, [0.1, 0.1, 0.1, 0.5], Resource::None, ""),
             (0.0, [1.02, 0.2, 1.0, 0.0], Resource::OneCpu, "db"),
             (0.0, [0.5, 0.5, 1.0, 0.0], Resource::CpuWait, "db"),
             (0.0, [0.7, 0.7, 0.7, 0.3], Resource::None, ""),
@@ -264,11 +273,13 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_a_result_blames_no_program() {
+    fn tally_is_the_limit_only_if_it_was_late_and_no_program_was_full() {
         let mut run = failed(100, 0.0, &[("app", [1.0, 1.0, 1.0, 0.0])]);
         run.held = None;
         assert_eq!(find(&[], &run), None);
         run.is_generator_limit = true;
+        assert_eq!(cause(&[run.clone()]), (Resource::Thread, "app".to_owned()));
+        run.programs.clear();
         assert_eq!(cause(&[run]), (Resource::Generator, String::new()));
     }
 }

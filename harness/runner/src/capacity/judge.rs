@@ -90,7 +90,6 @@ pub(super) fn judge(
     };
     // The empty name selects the measure phase.
     let window = trial.summary.window("");
-    let service_time_p99 = window.map_or(0, |window| window.service.p99) as f64;
     let errors = window.into_iter().flat_map(|window| &window.failures);
     let commonest_error = (errors.max_by_key(|cause| cause.count)).map_or_else(String::new, |cause| {
         format!("; the commonest error was {}", cause.label())
@@ -106,12 +105,10 @@ pub(super) fn judge(
         _ if trial.generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
         (Exit::Pass, Some(backlog)) => Sustained::No(backlog),
         _ if trial.generator.valid => Sustained::Unknown(reason),
-        // The generator was late. That is the service's doing if its slower responses tied up the connections.
-        _ if fills_connections(service_time_p99, 0.9)
-            && service_time_p99 > 2.0 * concurrency.unloaded_service_time =>
-        {
-            // A pause that the expectations allow is no failure, although it takes more connections than Tally had.
-            if has_kept_up {
+        // The generator was late. That is the service's doing if its slower responses tied up the connections. But a pause
+        // that the expectations allow is no failure.
+        _ if trial.generator.lacked_connections && concurrency.connections.is_some() => {
+            if has_kept_up || fills_connections(concurrency.unloaded_service_time, 0.5) {
                 Sustained::NotOffered(OUT_OF_CONNECTIONS)
             } else {
                 Sustained::No("responses slowed down until all connections were waiting".to_owned())

@@ -66,6 +66,10 @@ impl Generator {
             valid: dropped == 0 && is_valid(lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|lane| lane.report.realtime),
             crowded,
+            lacked_connections: super::lateness::lacked_connections(
+                reports,
+                Duration::from_nanos(lag_at(1.0)),
+            ),
             relieved: reports.iter().map(|lane| lane.report.relieved).sum(),
             cpu_seconds: reports.iter().map(|lane| lane.report.cpu_seconds).sum(),
             agents: agent_facts(reports),

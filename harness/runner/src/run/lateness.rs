@@ -3,18 +3,27 @@
 use std::time::Duration;
 
 use tally_clients::Report;
-use tally_trial::TrialResult;
+use tally_trial::{LaneReport, TrialResult};
+
+/// A wait for a CPU explains the longest `lag` only if it is of about the same length.
+fn waited_for_cpu(report: &Report, lag: Duration) -> bool {
+    report.run_delay > lag / 2
+}
+
+/// Whether requests waited for a connection, and not merely in the burst after Tally had waited for a CPU.
+pub(super) fn lacked_connections(lanes: &[LaneReport], lag: Duration) -> bool {
+    lanes.iter().any(|lane| {
+        let has_dropped = lane.open && lane.report.dropped > 0;
+        lane.report.starved > 0 && (has_dropped || !waited_for_cpu(&lane.report, lag))
+    })
+}
 
 /// The remedies for a generator whose longest lag was `lag`. Only for a user's service can the experiment set the
 /// number of connections.
 pub(super) fn remedy(result: &TrialResult, lag: Duration, is_service: bool) -> String {
     let any = |holds: &dyn Fn(&Report) -> bool| result.lanes.iter().any(|lane| holds(&lane.report));
-    // A wait for a CPU explains the lag only if it is of about the same length.
-    let waited_for_cpu = |report: &Report| report.run_delay > lag / 2;
-    let lacked_connections = result.lanes.iter().any(|lane| {
-        let has_dropped = lane.open && lane.report.dropped > 0;
-        lane.report.starved > 0 && (has_dropped || !waited_for_cpu(&lane.report))
-    });
+    let waited_for_cpu = |report: &Report| waited_for_cpu(report, lag);
+    let lacked_connections = lacked_connections(&result.lanes, lag);
     let is_overworked = |report: &Report| {
         report.is_crowded() || report.stalled > 0 || report.cpu_seconds > 0.8 * report.elapsed.as_secs_f64()
     };
