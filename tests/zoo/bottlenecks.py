@@ -67,7 +67,8 @@ LIMITS: dict[str, tuple[Callable[[], None], type[HTTPServer], set[str]]] = {
     "database": (query, ThreadingHTTPServer, {"thread"}),
     "pool": (use_pool, ThreadingHTTPServer, {"none"}),
     "lock": (hold_lock, ThreadingHTTPServer, {"none"}),
-    "fsync": (sync, HTTPServer, {"disk"}),
+    # On a fast disk nothing may be full by itself, and then the sentence must still point to the disk.
+    "fsync": (sync, HTTPServer, {"disk", "none"}),
 }
 
 
@@ -145,7 +146,8 @@ def search(tally: str, limit: str, runs: str) -> bool:
     found = json.loads(output.stdout)["capacity"]
     named = found["bottleneck"] or {"resource": "nothing", "sentence": found["sentence"]}
     print(f"| {limit} | {found['holds_at']}/s | `{named['resource']}` | {named['sentence']} |", flush=True)
-    return named["resource"] in right and (named["program"] == "db") == (limit == "database")
+    points_right = (named["program"] == "db") == (limit == "database") and ("disk" in named["sentence"]) == (limit == "fsync")
+    return named["resource"] in right and points_right
 
 
 def main() -> int:

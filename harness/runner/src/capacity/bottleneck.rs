@@ -11,6 +11,8 @@ use tally_reports::{Bottleneck, RateRun, Resource, unit};
 const FULL: f64 = 0.9;
 /// The same for a state that is sampled five times a second, and so is known less exactly.
 const MOSTLY: f64 = 0.8;
+/// A wait for the disk in this share of the samples is worth a mention, although the disk is not full.
+const OFTEN: f64 = 0.25;
 /// A container is held by its quota if it uses that up in this share of the periods. Bursts do so in some, long before that.
 const THROTTLED: f64 = 0.8;
 /// A program that uses up to this many CPUs may be held to one; the kernel works for it beside its lock.
@@ -166,8 +168,18 @@ fn nothing_full(run: &RateRun) -> Option<Bottleneck> {
     let idle = percent(run.host.map(|host| host.share(host.idle))?);
     Some(match highest(run, |used| used.cpu, 0.0) {
         Some(used) => {
+            let advice = match highest(run, |used| used.blocked, OFTEN) {
+                Some(used) => format!(
+                    "But `{}` was waiting for the disk in {} of the samples: look for writes that are synced one at a time",
+                    used.program,
+                    percent(used.blocked)
+                ),
+                None => {
+                    "Look for a pool, a lock or a rate limit, or a server that Tally did not start".to_owned()
+                }
+            };
             let clause = format!(
-                "nothing that Tally watches was saturated: the busiest program, `{}`, used {} of a CPU, and {idle} of the machine was idle. Look for a pool, a lock or a rate limit, or a server that Tally did not start",
+                "nothing that Tally watches was saturated: the busiest program, `{}`, used {} of a CPU, and {idle} of the machine was idle. {advice}",
                 used.program,
                 percent(used.cpu)
             );
@@ -240,6 +252,11 @@ mod tests {
             assert_eq!(cause(&[run]), (resource, program.to_owned()), "{db:?}");
         }
         assert_eq!(cause(&[failed(100, 1.0, &[])]).0, Resource::Unobserved);
+
+        for (blocked, advice) in [(0.4, "disk in 40 %"), (0.1, "a pool")] {
+            let run = failed(100, 0.0, &[("db", [0.3, 0.3, 0.6, blocked])]);
+            assert!(find(&[], &run).unwrap().sentence.contains(advice));
+        }
     }
 
     #[test]

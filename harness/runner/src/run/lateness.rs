@@ -77,7 +77,6 @@ pub(super) fn remedy(result: &TrialResult, lag: Duration, is_service: bool) -> S
 #[cfg(test)]
 mod tests {
     use tally_history::HostLoad;
-    use tally_trial::LaneReport;
 
     use super::*;
 
