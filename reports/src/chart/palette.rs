@@ -18,7 +18,7 @@ pub enum Style {
     Series(u8),
     /// A limit.
     Limit,
-    /// A fault's window, in one of [`Style::BANDS`] patterns.
+    /// A fault's window, in one of the style's patterns.
     Band(u8),
     /// Edge of a fault's window: its observed effect or healing.
     FaultEdge,
