@@ -41,7 +41,7 @@ impl Scrapes {
     /// The values of a metric in `spans`, and how many of its scrapes gave none there without one of `faults` to explain it.
     ///
     /// Many libraries show a series only after its first event. So it may be absent from the start of the trial or of a fault
-    /// until it appears, but it may not vanish.
+    /// until it appears. But it may not vanish, and only its appearance shows that it had not.
     pub(crate) fn within(
         &self,
         name: &str,
@@ -49,6 +49,7 @@ impl Scrapes {
         faults: &[Window],
     ) -> (Vec<(Bounds, u64)>, u64) {
         let (mut values, mut unexplained, mut may_be_absent, mut previous) = (Vec::new(), 0, true, 0);
+        let mut absences = 0;
         for scrape in &self.0 {
             let Some(value) = scrape.values.get(name) else {
                 continue;
@@ -56,15 +57,19 @@ impl Scrapes {
             let has_fault_since =
                 |time| (faults.iter()).any(|fault| fault.from <= scrape.at && time < fault.to);
             may_be_absent = value.is_none() && (may_be_absent || has_fault_since(previous));
-            let is_explained = has_fault_since(scrape.sent) || (may_be_absent && scrape.error.is_none());
             previous = scrape.sent;
+            if value.is_some() {
+                absences = 0;
+            }
             match value {
                 _ if !Window::any_contains(spans, scrape.sent) => {}
                 Some(value) => values.push((Bounds::exactly(*value), 1)),
-                None => unexplained += u64::from(!is_explained),
+                None if has_fault_since(scrape.sent) => {}
+                None if may_be_absent && scrape.error.is_none() => absences += 1,
+                None => unexplained += 1,
             }
         }
-        (values, unexplained)
+        (values, unexplained + absences)
     }
 
     /// `function` of the values that were seen.
@@ -126,6 +131,27 @@ mod tests {
         };
         assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[]).1, 2);
         assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[restart]).1, 0);
+    }
+
+    #[test]
+    fn a_series_that_is_absent_at_the_end_is_missed_unless_a_fault_is_in_effect() {
+        for (shown, fault_at) in (0..1 << 6).flat_map(|shown| (0..7).map(move |at| (shown, at))) {
+            let values: Vec<_> = (0..6)
+                .map(|n| (n, (shown >> n & 1 == 1).then_some(1.0)))
+                .collect();
+            let mut scrapes = scrapes(&values);
+            scrapes.0.iter_mut().for_each(|scrape| scrape.error = None);
+            let fault = Window {
+                from: fault_at * SECOND,
+                to: fault_at * SECOND + 9,
+            };
+            let (_, missing) = scrapes.within("queue", &[Window::ALWAYS], &[fault]);
+            let is_absent_at_the_end = values[5].1.is_none() && fault_at != 5;
+            assert!(
+                missing > 0 || !is_absent_at_the_end,
+                "{values:?}, a fault at {fault_at}"
+            );
+        }
     }
 
     #[test]
