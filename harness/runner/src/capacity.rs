@@ -13,7 +13,7 @@ use tally_history::{RunReader, Utilization, Window};
 use tally_output::{Exit, Output};
 use tally_reports::{Capacity, RateRun, unit};
 
-use self::judge::{Concurrency, Sustained, judge, measured_seconds, was_warming_up};
+use self::judge::{Concurrency, Observed, Sustained, judge, measured_seconds, was_warming_up};
 use self::search::{Next, deciding_run, next};
 use crate::comparison::link;
 use crate::run::{Interrupt, Settings, execute};
@@ -62,6 +62,8 @@ struct Learnt {
     /// The next run, except for its rate and length.
     next: Attempt,
     longer_warmups: u32,
+    /// The rates that did not hold with a shorter warm-up.
+    doubted: Vec<u64>,
 }
 
 impl RateSearch<'_> {
@@ -79,6 +81,7 @@ impl RateSearch<'_> {
             },
             next: Attempt::default(),
             longer_warmups: 0,
+            doubted: Vec::new(),
         };
         let mut capacity = Capacity {
             of_iterations: self.requests_per_iteration.is_some(),
@@ -86,7 +89,7 @@ impl RateSearch<'_> {
         };
 
         let exit = loop {
-            let (rate, confirms) = match next(&capacity.runs, self.start, &self.rates) {
+            let (rate, confirms) = match next(&capacity.runs, &learnt.doubted, self.start, &self.rates) {
                 Next::Done {
                     highest_held,
                     lowest_not_held,
@@ -161,7 +164,7 @@ impl RateSearch<'_> {
             concurrency.unloaded_service_time = concurrency.unloaded_service_time.min(window.service.mean);
         }
         let request_rate = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
-        let sustained = judge(request_rate, exit, &report, trial, *concurrency);
+        let sustained = judge(request_rate, Observed::of(exit, &report, trial), *concurrency);
 
         run.is_generator_limit = matches!(sustained, Sustained::NotOffered(_));
         (run.held, run.reason) = match sustained {
@@ -218,7 +221,8 @@ impl RateSearch<'_> {
             learnt.next.min_warmup = 2 * phases.warmup + Duration::from_secs(phases.measure.as_secs() / 2);
             learnt.longer_warmups += 1;
             // Every failure so far may have been that of a cold service.
-            capacity.runs.retain(|run| run.held == Some(true));
+            let failures = capacity.runs.extract_if(.., |run| run.held != Some(true));
+            learnt.doubted.extend(failures.map(|run| run.rate));
         }
 
         // A server that outlives the run may still be working on the requests that timed out.
@@ -294,6 +298,56 @@ fn conclude(capacity: &mut Capacity, highest_held: Option<u64>, lowest_not_held:
     };
     capacity.holds_at = highest_held;
     capacity.limited_by = Some(limited_by);
-    capacity.sentence = format!("{held_sentence} {limit_sentence}");
+    capacity.sentence = format!("{held_sentence} {limit_sentence}{}", disagreement(capacity));
     exit
+}
+
+/// A sentence on the runs that contradict the range, after a space; empty if there are none.
+fn disagreement(capacity: &Capacity) -> String {
+    let rates = |held| {
+        let runs = capacity.runs.iter().filter(move |run| run.held == Some(held));
+        runs.map(|run| run.rate)
+    };
+    let lowest = (rates(false).min()).filter(|rate| capacity.holds_at.is_some_and(|held| *rate <= held));
+    let highest = (rates(true).max()).filter(|rate| capacity.fails_at.is_some_and(|failed| *rate >= failed));
+    let failed = lowest.map(|rate| format!("a run at {}/s failed", unit::count(rate)));
+    let held = highest.map(|rate| format!("a short run at {}/s held", unit::count(rate)));
+    let both: Vec<_> = failed.into_iter().chain(held).collect();
+    if both.is_empty() {
+        return String::new();
+    }
+    format!(" The results vary: {}.", both.join(", and "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_result_names_the_runs_that_contradict_it() {
+        let sentence = |others: &[(u64, bool)]| {
+            let run = |&(rate, held): &(u64, bool)| RateRun {
+                rate,
+                held: Some(held),
+                reason: "too slow".to_owned(),
+                ..RateRun::default()
+            };
+            let mut capacity = Capacity {
+                runs: others
+                    .iter()
+                    .chain(&[(100, true), (105, false)])
+                    .map(run)
+                    .collect(),
+                ..Capacity::default()
+            };
+            conclude(&mut capacity, Some(100), Some(105));
+            capacity.sentence
+        };
+        assert!(sentence(&[(50, true), (200, false)]).ends_with("105/s failed: too slow."));
+        let both = sentence(&[(80, false), (120, true)]);
+        assert!(
+            both.ends_with("The results vary: a run at 80/s failed, and a short run at 120/s held."),
+            "{both}"
+        );
+    }
 }

@@ -71,16 +71,18 @@ fn unrelated_cpu(run: &RateRun, host: HostLoad) -> u64 {
 
 /// Who used the machine's CPUs, the busiest program first.
 fn cpu_shares(run: &RateRun, host: HostLoad) -> String {
-    let of_machine = |cpus: f64| percent(cpus / f64::from(host.cpus.max(1)));
+    // The unit is one CPU, as in the chart.
+    let of_one = |used| percent(host.share(used) * f64::from(host.cpus));
     let busiest = highest(run, |used| used.cpu, 0.0)
-        .map(|used| format!("`{}` used {}, ", used.program, of_machine(used.cpu)));
+        .map(|used| format!("`{}` used {}, ", used.program, percent(used.cpu)));
     let verb = if busiest.is_some() { "" } else { " used" };
     format!(
-        "of this machine's {}, {}Tally{verb} {} and other processes {}",
+        "of this machine's {} ({}), {}Tally{verb} {} and other processes {}",
         unit::plural(host.cpus as usize, "CPU"),
+        percent(host.cpus.into()),
         busiest.unwrap_or_default(),
-        percent(host.share(host.own_cpu)),
-        percent(host.share(unrelated_cpu(run, host))),
+        of_one(host.own_cpu),
+        of_one(unrelated_cpu(run, host)),
     )
 }
 

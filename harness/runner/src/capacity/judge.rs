@@ -2,7 +2,7 @@
 
 use tally_history::Second;
 use tally_output::Exit;
-use tally_reports::{RunReport, TrialReport, unit};
+use tally_reports::{GeneratorFacts, RunReport, TrialReport, unit};
 
 use crate::run::worst;
 
@@ -18,6 +18,7 @@ const OUT_OF_CPU: &str = "Tally ran short of CPU; give it a machine of its own";
 const LATE: &str = "the generator was late";
 
 /// What a run shows about its rate.
+#[derive(Debug, PartialEq, Eq)]
 pub(super) enum Sustained {
     Yes,
     No(String),
@@ -59,24 +60,53 @@ pub(super) fn was_warming_up(seconds: &[&Second]) -> bool {
         && (has_errors(first) || later.iter().all(was_far_slower) || backlog(&backwards).is_some())
 }
 
-/// Whether the rate held, and why not.
-pub(super) fn judge(
-    rate: u64,
+/// What a run showed, as far as it bears on its rate.
+#[derive(Clone, Debug)]
+pub(super) struct Observed {
     exit: Exit,
-    report: &RunReport,
-    trial: &TrialReport,
-    concurrency: Concurrency,
-) -> Sustained {
-    let seconds = measured_seconds(trial);
+    /// See [`backlog`].
+    backlog: Option<String>,
+    generator: GeneratorFacts,
+    /// Why the run did not pass.
+    reason: String,
+}
 
-    let backlog = backlog(&seconds.iter().map(|second| second.p50).collect::<Vec<_>>());
+impl Observed {
+    pub(super) fn of(exit: Exit, report: &RunReport, trial: &TrialReport) -> Self {
+        let medians: Vec<_> = measured_seconds(trial).iter().map(|second| second.p50).collect();
+        let mut reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
+        // The empty name selects the measure phase.
+        let errors = (trial.summary.window("").into_iter()).flat_map(|window| &window.failures);
+        if let Some(cause) = errors
+            .max_by_key(|cause| cause.count)
+            .filter(|_| exit == Exit::Fail)
+        {
+            reason += &format!("; the commonest error was {}", cause.label());
+        }
+        Self {
+            exit,
+            backlog: backlog(&medians),
+            generator: trial.generator.clone(),
+            reason,
+        }
+    }
+}
+
+/// Whether the rate held, and why not.
+pub(super) fn judge(rate: u64, observed: Observed, concurrency: Concurrency) -> Sustained {
+    let Observed {
+        exit,
+        backlog,
+        generator,
+        reason,
+    } = observed;
     let has_kept_up = exit == Exit::Pass && backlog.is_none();
     // A rate that was not sent on time was not tested, whatever the expectations say.
     let exit = match exit {
-        Exit::Pass if !trial.generator.valid => Exit::Inconclusive,
+        Exit::Pass if !generator.valid => Exit::Inconclusive,
         exit => exit,
     };
-    if has_kept_up && trial.generator.valid {
+    if has_kept_up && generator.valid {
         return Sustained::Yes;
     }
 
@@ -88,26 +118,19 @@ pub(super) fn judge(
                 && rate as f64 * nanos_per_request / 1e9 >= share * f64::from(connections_limit)
         })
     };
-    // The empty name selects the measure phase.
-    let window = trial.summary.window("");
-    let errors = window.into_iter().flat_map(|window| &window.failures);
-    let commonest_error = (errors.max_by_key(|cause| cause.count)).map_or_else(String::new, |cause| {
-        format!("; the commonest error was {}", cause.label())
-    });
-    let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
 
     match (exit, backlog) {
         // Even at its fastest, the service would need nearly all connections for this rate.
         _ if fills_connections(concurrency.unloaded_service_time, 0.95) => {
             Sustained::NotOffered(OUT_OF_CONNECTIONS)
         }
-        (Exit::Fail, _) => Sustained::No(reason + &commonest_error),
-        _ if trial.generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
+        (Exit::Fail, _) => Sustained::No(reason),
+        _ if generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
         (Exit::Pass, Some(backlog)) => Sustained::No(backlog),
-        _ if trial.generator.valid => Sustained::Unknown(reason),
+        _ if generator.valid => Sustained::Unknown(reason),
         // The generator was late. That is the service's doing if its slower responses tied up the connections. But a pause
         // that the expectations allow is no failure.
-        _ if trial.generator.lacked_connections && concurrency.connections.is_some() => {
+        _ if generator.lacked_connections && concurrency.connections.is_some() => {
             if has_kept_up || fills_connections(concurrency.unloaded_service_time, 0.5) {
                 Sustained::NotOffered(OUT_OF_CONNECTIONS)
             } else {
@@ -141,6 +164,82 @@ fn backlog(medians: &[u64]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The seconds of a service that serves `capacity` requests a second in turn, and none in its first `cold` seconds.
+    fn queue(rate: f64, capacity: f64, cold: f64, seconds: u32) -> Vec<Second> {
+        let latency = |time: f64| {
+            let backlog = (cold + time * (rate / capacity - 1.0)).max(0.0);
+            ((backlog + 1.0 / capacity) * 1e9) as u64
+        };
+        let second = |n: u32| {
+            let [early, middle, late] = [0.01, 0.5, 0.99].map(|share| latency(f64::from(n) + share));
+            Second {
+                p50: middle,
+                p99: early.max(late),
+                ..Second::default()
+            }
+        };
+        (0..seconds).map(second).collect()
+    }
+
+    #[test]
+    fn a_queue_is_overloaded_or_cold_and_never_taken_for_the_other() {
+        for (capacity, seconds) in [50.0, 700.0, 9_000.0]
+            .into_iter()
+            .flat_map(|c| (2..12).map(move |s| (c, s)))
+        {
+            for load in (30..200).map(|percent| f64::from(percent) / 100.0) {
+                for cold in [0.0, 0.2, 0.5] {
+                    let run = queue(load * capacity, capacity, cold, seconds);
+                    let is_cold = was_warming_up(&run.iter().collect::<Vec<_>>());
+                    let grows = backlog(&run.iter().map(|second| second.p50).collect::<Vec<_>>()).is_some();
+                    let case = format!("{load} of {capacity}/s, cold for {cold} of {seconds} s");
+                    assert!(!is_cold || (cold > 0.0 && load < 1.0), "{case}");
+                    assert!(!grows || load > 1.0, "{case}");
+                    assert!(grows || cold > 0.0 || load < 1.03, "{case}");
+                    assert!(is_cold || cold == 0.0 || load > 0.5, "{case}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_rate_holds_or_fails_only_on_evidence_about_the_service() {
+        for exit in [Exit::Pass, Exit::Fail, Exit::Inconclusive] {
+            for (flags, in_flight) in (0..16).flat_map(|flags| [1.0, 60.0, 99.0].map(|n| (flags, n))) {
+                let [valid, crowded, lacked_connections, grows] = [1, 2, 4, 8].map(|bit| flags & bit != 0);
+                let observed = Observed {
+                    exit,
+                    backlog: grows.then(String::new),
+                    generator: GeneratorFacts {
+                        valid,
+                        crowded,
+                        lacked_connections,
+                        ..GeneratorFacts::default()
+                    },
+                    reason: String::new(),
+                };
+                // Even unloaded, the service would have `in_flight` of the 100 connections busy.
+                let concurrency = Concurrency {
+                    connections: Some(100),
+                    unloaded_service_time: in_flight * 1e6,
+                };
+                let case = format!("{observed:?} with {in_flight}");
+                let sustained = judge(1_000, observed, concurrency);
+                let has_kept_up = exit == Exit::Pass && !grows;
+                assert_eq!(sustained == Sustained::Yes, has_kept_up && valid, "{case}");
+                if matches!(sustained, Sustained::No(_)) {
+                    assert!(!has_kept_up && in_flight < 95.0, "{case}");
+                    assert!(
+                        exit == Exit::Fail || (grows && valid) || lacked_connections,
+                        "{case}"
+                    );
+                } else {
+                    assert!(exit != Exit::Fail || in_flight > 95.0, "{case}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn only_a_run_that_gets_better_was_warming_up() {

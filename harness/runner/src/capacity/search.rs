@@ -44,8 +44,9 @@ fn needs_bisection(low: u64, high: &RateRun) -> bool {
     high.rate > low + 1 && high.rate as f64 > low as f64 * precision
 }
 
-/// The step after `runs`, in a search that begins at the rate `start` and stays within `rates`.
-pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) -> Next {
+/// The step after `runs`, in a search that begins at the rate `start` and stays within `rates`. The rates in
+/// `doubted` failed before the warm-up was raised. They decide nothing, but the limit is likely to be near them.
+pub(super) fn next(runs: &[RateRun], doubted: &[u64], start: u64, rates: &RangeInclusive<u64>) -> Next {
     let try_rate = |rate: u64| Next::Run {
         rate: rate.clamp(*rates.start(), *rates.end()),
         confirms: false,
@@ -79,8 +80,11 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         .max_by_key(|run| run.rate);
 
     match (low, high) {
-        (None, None) => try_rate(start),
-        (Some(low), None) if low.rate < *rates.end() => try_rate(low.rate * 2),
+        (None, None) => try_rate(doubted.iter().copied().fold(start, u64::min)),
+        (Some(low), None) if low.rate < *rates.end() => {
+            let higher = doubted.iter().copied().filter(|rate| *rate > low.rate);
+            try_rate(higher.fold(low.rate * 2, u64::min))
+        }
         (None, Some(high)) if high.rate > *rates.start() => try_rate(high.rate / 2),
         (Some(low), Some(high)) if needs_bisection(low.rate, high) => try_rate(low.rate.midpoint(high.rate)),
         // One failure may have been a hiccup.
@@ -111,7 +115,7 @@ mod tests {
         let mut runs = Vec::new();
         loop {
             assert!(runs.len() < crate::capacity::MAX_RUNS, "{runs:?}");
-            match next(&runs, 50, &(2..=20_000)) {
+            match next(&runs, &[], 50, &(2..=20_000)) {
                 Next::Run { rate, confirms } => runs.push(RateRun {
                     rate,
                     confirms,
@@ -159,6 +163,22 @@ mod tests {
             search(|_, rate, is_long| Some(rate <= if is_long { 600 } else { 730 })),
             600,
         );
+    }
+
+    #[test]
+    fn a_doubted_rate_is_tried_again_before_any_higher_one() {
+        let after = |rate| {
+            let held = RateRun {
+                rate,
+                held: Some(true),
+                ..RateRun::default()
+            };
+            match next(&[held], &[800, 600], 50, &(2..=20_000)) {
+                Next::Run { rate, .. } => rate,
+                done => panic!("{done:?}"),
+            }
+        };
+        assert_eq!([200, 500, 600, 800].map(after), [400, 600, 800, 1_600]);
     }
 
     #[test]
