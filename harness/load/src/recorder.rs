@@ -161,7 +161,10 @@ impl Recorder {
     /// not counted.
     pub(crate) fn overtime_request(&self, position: RequestPosition, mut request: RequestRecord) {
         request.done.iteration = None;
-        self.with_table(|table| table.keep_for_read_back(position, &request));
+        self.with_table(|table| {
+            table.recent.observe(&request);
+            table.keep_for_read_back(position, &request);
+        });
         let purpose = Purpose::Recovery;
         self.writer
             .write(|writer| writer.extra_request(&ExtraRequest { purpose, request }));

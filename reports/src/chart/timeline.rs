@@ -58,7 +58,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         .enumerate()
         .map(|(index, fault)| Band::of(index, fault, time.end));
     let bands: Vec<Band> = bands.collect();
-    let mut strips = vec![load_strip(seconds), latency_strip(trial), error_strip(trial)];
+    let mut strips = vec![load_strip(trial), latency_strip(trial), error_strip(trial)];
     strips.extend(trial.summary.scraped.iter().map(scraped_strip));
     if bands.len() > MAX_BANDS {
         time.bands.clear();
@@ -139,18 +139,29 @@ fn latency_line(style: Style, name: &str, nanos: impl Iterator<Item = u64>) -> L
     line_per_second(style, name, nanos.map(|nanos| (nanos > 0).then_some(nanos)))
 }
 
-fn load_strip(seconds: &[Second]) -> Strip {
+/// The rate of `count` requests in the second with this `index`, of a load that ends at `end` nanoseconds. None if it has too
+/// little of that second.
+fn rate(count: u64, index: u64, end: u64) -> Option<u64> {
+    const SECOND: u64 = 1_000_000_000;
+    match end.saturating_sub(index * SECOND) {
+        0 | SECOND.. => Some(count),
+        covered => (covered >= SECOND / 4).then(|| count * SECOND / covered),
+    }
+}
+
+fn load_strip(trial: &TrialReport) -> Strip {
+    let end = trial.measure_phase().map_or(u64::MAX, |phase| phase.to);
+    let line = |style, name, count: fn(&Second) -> u64| {
+        let seconds = trial.summary.seconds.iter();
+        line_per_second(
+            style,
+            name,
+            seconds.map(|second| rate(count(second), second.second, end)),
+        )
+    };
     let lines = vec![
-        line_per_second(
-            REQUESTS,
-            "requests",
-            seconds.iter().map(|second| Some(second.offered)),
-        ),
-        line_per_second(
-            SUCCEEDED,
-            "succeeded",
-            seconds.iter().map(|second| Some(second.answered)),
-        ),
+        line(REQUESTS, "requests", |second| second.offered),
+        line(SUCCEEDED, "succeeded", |second| second.answered),
     ];
     Strip::of_counts("load, requests/s", 95, lines)
 }
@@ -301,4 +312,18 @@ fn table(strips: &[Strip], second_count: usize, seconds_per_row: usize) -> Table
             .chain(columns.iter().map(|(line, _)| line.name.as_str())),
         rows,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_last_part_of_a_second_is_drawn_at_its_rate() {
+        let ends = [9_000, 3_000, 2_500, 2_010, 2_000].map(|millis| millis * 1_000_000);
+        assert_eq!(
+            ends.map(|end| rate(50, 2, end)),
+            [Some(50), Some(50), Some(100), None, Some(50)]
+        );
+    }
 }
