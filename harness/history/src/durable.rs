@@ -17,8 +17,8 @@ use crate::error::{HistoryError, Result};
 pub(crate) const PRIVATE_DIRECTORY: u32 = 0o700;
 const PRIVATE_FILE: u32 = 0o600;
 
-/// A plan of up to this many bytes is parsed in memory. A service's plan has at most 15 MB.
-const MAX_BUFFERED_PLAN_BYTES: u64 = 32 << 20;
+/// A JSON file of up to this many bytes is parsed in memory. A service's plan has at most 15 MB.
+const MAX_BUFFERED_BYTES: u64 = 32 << 20;
 
 /// Creates directories that only their owner may enter.
 pub(crate) fn private_dir_builder() -> DirBuilder {
@@ -150,18 +150,16 @@ pub(crate) fn open(path: &Path) -> Result<File> {
 /// # Errors
 /// If it cannot be read, or is not a `T`.
 pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
-    serde_json::from_reader(std::io::BufReader::new(open(path)?)).map_err(HistoryError::json(path))
-}
-
-/// Like [`read_json`], for a plan. Parsing in memory is several times faster, but the plan of a plug-in may have a gigabyte.
-pub(crate) fn read_plan<T: DeserializeOwned>(path: &Path) -> Result<T> {
     let mut bytes = Vec::new();
-    let read = open(path)?.take(MAX_BUFFERED_PLAN_BYTES).read_to_end(&mut bytes);
-    if read.map_err(HistoryError::io("read", path))? as u64 == MAX_BUFFERED_PLAN_BYTES {
-        drop(bytes);
-        return read_json(path);
-    }
-    serde_json::from_slice(&bytes).map_err(HistoryError::json(path))
+    let mut file = open(path)?;
+    let read = (&mut file).take(MAX_BUFFERED_BYTES).read_to_end(&mut bytes);
+    // Parsing in memory is several times faster, but the plan of a plug-in may have a gigabyte.
+    let parsed = if read.map_err(HistoryError::io("read", path))? as u64 == MAX_BUFFERED_BYTES {
+        serde_json::from_reader(std::io::BufReader::new(bytes.as_slice().chain(file)))
+    } else {
+        serde_json::from_slice(&bytes)
+    };
+    parsed.map_err(HistoryError::json(path))
 }
 
 /// Makes the names in `dir` durable.

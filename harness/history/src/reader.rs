@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::durable::{open, read_json, read_plan, refuse_link, write_bytes, write_json};
+use crate::durable::{open, read_json, refuse_link, write_bytes, write_json};
 use crate::environment::Environment;
 use crate::error::{HistoryError, Result};
 use crate::name::{check_name, is_stamp};
@@ -96,7 +96,7 @@ impl RunReader {
 
     /// `plan.json`.
     pub fn plan<T: DeserializeOwned>(&self) -> Result<T> {
-        read_plan(&self.directory.join("plan.json"))
+        read_json(&self.directory.join("plan.json"))
     }
 
     /// `env.json`.

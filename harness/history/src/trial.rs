@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use crate::cluster::RoleObservation;
 use crate::contract::Contract;
-use crate::durable::{read_json, read_plan, sync_directory, write_json};
+use crate::durable::{read_json, sync_directory, write_json};
 use crate::error::Result;
 use crate::extra::Extra;
 use crate::extra_request::ExtraRequest;
@@ -275,7 +275,7 @@ impl TrialReader {
     /// The trial's own plan; none if it used that of the run, as the first trial always does.
     pub fn plan<T: DeserializeOwned>(&self) -> Result<Option<T>> {
         let path = self.directory.join(PLAN);
-        path.exists().then(|| read_plan(&path)).transpose()
+        path.exists().then(|| read_json(&path)).transpose()
     }
 
     /// `contract.json`, if the trial has one.
