@@ -92,6 +92,7 @@ impl Address {
 #[derive(Debug)]
 pub(crate) struct Pool {
     pub(crate) epoll: Arc<OwnedFd>,
+    /// Grows when a slot is first used, so that a sweep costs nothing for the connections that are merely allowed.
     pub(crate) slots: Vec<Connection>,
     /// The list that each connection is in, by slot.
     list_by_slot: Vec<Option<List>>,
@@ -125,7 +126,7 @@ impl Pool {
         }
         Ok(Self {
             epoll: Arc::new(epoll),
-            slots: (0..max_connections).map(|_| Connection::default()).collect(),
+            slots: Vec::with_capacity(max_connections),
             list_by_slot: vec![None; max_connections],
             addresses: Address::all(&options.endpoint, None, max_connections).collect(),
             owned: owned::Owned::default(),
@@ -394,6 +395,10 @@ impl Pool {
         let Some(&slot) = self.vacant.last() else {
             return Err(io::Error::other("the connection pool is full"));
         };
+        // Unused slots are taken in ascending order.
+        if slot as usize == self.slots.len() {
+            self.slots.push(Connection::default());
+        }
         let connection = &mut self.slots[slot as usize];
         register_with_epoll(&self.epoll, &stream, connection.token(slot))?;
         self.vacant.pop();

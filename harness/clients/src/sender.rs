@@ -50,6 +50,8 @@ const SPARE_MIN_GAP_NS: u64 = 300_000;
 const SPARE_HOLDOFF_NS: u64 = 50_000_000;
 /// How often attempts are checked for having taken too long.
 const SWEEP_INTERVAL_NS: u64 = 20_000_000;
+/// The same while nothing can time out. It is shorter than a [stall](Stalls).
+const IDLE_SWEEP_INTERVAL_NS: u64 = 200_000_000;
 /// How much longer than asked a coarse sleep may take.
 const COARSE_SLEEP_SLACK_NS: u64 = 2_000_000;
 /// The longest sleep during which responses stay unread.
@@ -289,7 +291,6 @@ impl<'a> Sender<'a> {
         self.pool.yield_connections(has_due_request);
         self.open_spare_connection(due, now);
         let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
-        let next_housekeeping = next_handover.map_or(self.next_sweep, |at| at.min(self.next_sweep));
         let spin_start = due.map(|due| due - spin);
         let next_follow_up = if self.can_send() {
             self.next_follow_up()
@@ -299,6 +300,14 @@ impl<'a> Sender<'a> {
         // A user that stops waiting for a result goes on to its next request, so an expiry counts as a send.
         let sends = [spin_start, next_follow_up, self.supply.earliest_expiry()];
         let next_send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
+        let next_sweep = if self.in_flight == 0 && self.pool.connecting == 0 {
+            // A sweep that is put off still comes well before the next send, which it would delay.
+            let before_send = next_send.saturating_sub(SWEEP_INTERVAL_NS / 2);
+            self.next_sweep.max(before_send.min(now + IDLE_SWEEP_INTERVAL_NS))
+        } else {
+            self.next_sweep
+        };
+        let next_housekeeping = next_handover.map_or(next_sweep, |at| at.min(next_sweep));
         let is_short_sleep = now < next_send && next_send <= now + MAX_READ_DEFERRAL_NS;
         if is_short_sleep && self.may_defer_reads() {
             return IdleWait::SleepThrough(next_send);

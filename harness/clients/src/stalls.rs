@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// The shortest stall. A sending thread never sleeps for more than a tenth of this.
+/// The shortest stall. With a request in flight, a sending thread never sleeps for more than a tenth of this.
 const MIN_STALL_NS: u64 = 250_000_000;
 /// How many stalls are remembered.
 const MAX_STALLS: usize = 64;

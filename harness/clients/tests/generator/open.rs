@@ -303,10 +303,9 @@ fn a_request_is_sent_once_whichever_thread_sends_it() {
         send(&options, &schedule(sink.address, 3_000, MS / 20))
     });
     let arrivals = sink.arrivals();
-    assert_eq!(
-        (arrivals.len(), report.sent, report.lag.len()),
-        (3_000, 3_000, 3_000)
-    );
+    assert_eq!((arrivals.len(), report.sent), (3_000, 3_000));
+    // A stall of the busy machine adds a lag for each request that it catches in flight.
+    assert!(report.lag.len() >= 3_000);
     assert!(arrivals.values().all(|count| *count == 1));
     assert!(report.relieved <= report.sent);
 }

@@ -12,6 +12,8 @@ use tally_workloads::{Arrivals, Fingerprint};
 const REQUESTS_PER_BLOCK: usize = 4_096;
 /// Blocks that stay in memory: enough for the requests that are prepared ahead, and those in flight.
 const CACHED_BLOCKS: usize = 64;
+/// Blocks that the selections of loads share. They all read near the present.
+const SHARED_BLOCKS: usize = 4;
 
 /// An open-loop request or iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +95,10 @@ impl Iterator for Merge {
 pub struct Generated {
     /// The state of the generators before each block, and after the last.
     checkpoints: Arc<[Merge]>,
-    /// The indices of the selected loads.
+    /// The most recently merged blocks of all loads, newest first, each with its index. Without them, each of many
+    /// scenarios would merge the arrivals of all the others.
+    merged: Arc<Mutex<VecDeque<(usize, Vec<Arrival>)>>>,
+    /// The indices of the selected loads, ascending.
     loads: Vec<u16>,
     /// For each checkpoint, how many arrivals the selected loads have before it.
     block_starts: Vec<u32>,
@@ -134,9 +139,12 @@ impl Generated {
                 .map(|load| state.loads[usize::from(*load)].arrival_count)
                 .sum()
         };
+        let mut sorted = loads.to_vec();
+        sorted.sort_unstable();
         Self {
             checkpoints: Arc::clone(&self.checkpoints),
-            loads: loads.to_vec(),
+            merged: Arc::clone(&self.merged),
+            loads: sorted,
             block_starts: self.checkpoints.iter().map(arrivals_before).collect(),
             cache: Mutex::default(),
         }
@@ -164,14 +172,25 @@ impl Generated {
 
         let block_index = self.block_starts.partition_point(|start| *start <= index) - 1;
         let start = self.block_starts[block_index];
-        let block = self.checkpoints[block_index].clone().take(REQUESTS_PER_BLOCK);
-        let block: Vec<Arrival> = block
-            .filter(|arrival| self.loads.contains(&arrival.load))
-            .collect();
+        let block = self.selected_in(block_index);
         let arrival = block[(index - start) as usize];
         cache.truncate(CACHED_BLOCKS - 1);
         cache.push_front((start, block));
         Some(arrival)
+    }
+
+    /// The arrivals of the selected loads in a block.
+    fn selected_in(&self, block_index: usize) -> Vec<Arrival> {
+        let mut merged = self.merged.lock().unwrap_or_else(PoisonError::into_inner);
+        let place = merged.iter().position(|(index, _)| *index == block_index);
+        if place.is_none() {
+            let block = self.checkpoints[block_index].clone().take(REQUESTS_PER_BLOCK);
+            merged.truncate(SHARED_BLOCKS - 1);
+            merged.push_front((block_index, block.collect()));
+        }
+        let (_, block) = &merged[place.unwrap_or(0)];
+        let is_selected = |arrival: &Arrival| self.loads.binary_search(&arrival.load).is_ok();
+        block.iter().copied().filter(is_selected).collect()
     }
 
     /// Adds the first `limit` arrivals of all loads of the plan to `fingerprint`.

@@ -1,8 +1,7 @@
 //! Moves records off the sending thread, which must not wait for the disk, and with them the checks of large responses.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{RecvTimeoutError, sync_channel};
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::unchecked::Unchecked;
@@ -27,9 +26,30 @@ enum Entry {
 }
 
 #[derive(Debug, Default)]
+struct Queue {
+    entries: Vec<Entry>,
+    /// Whether the recording thread waits for the next entry. It does after an interval without one, so that an idle load
+    /// costs nothing.
+    is_recorder_asleep: bool,
+    is_closed: bool,
+}
+
+/// Closes the queue when dropped, also if the sending thread panics.
+struct Closing<'a>(&'a Outbox);
+
+impl Drop for Closing<'_> {
+    fn drop(&mut self) {
+        self.0.lock().is_closed = true;
+        self.0.needs_recording.notify_one();
+    }
+}
+
+#[derive(Debug, Default)]
 pub(super) struct Outbox {
-    entries: Mutex<Vec<Entry>>,
+    queue: Mutex<Queue>,
     has_room: Condvar,
+    /// Ends the recording thread's rest.
+    needs_recording: Condvar,
     unchecked_bytes: AtomicUsize,
 }
 
@@ -42,21 +62,12 @@ impl Outbox {
     ) -> T {
         let outbox = &Self::default();
         std::thread::scope(|scope| {
-            // Nothing is sent on this channel: dropping the sender ends the recording thread.
-            let (_stop_on_drop, stop_signal) = sync_channel::<()>(0);
+            let _closing = Closing(outbox);
             scope.spawn(move || {
                 let mut batch = Vec::new();
-                let mut is_sending = true;
-                while is_sending {
-                    // While responses wait, it does not rest.
-                    let is_idle = outbox.unchecked_bytes.load(Ordering::Relaxed) < MAX_UNCHECKED_BYTES / 16;
-                    let rest = if is_idle { COLLECT_INTERVAL } else { Duration::ZERO };
-                    is_sending = stop_signal.recv_timeout(rest) == Err(RecvTimeoutError::Timeout);
-                    std::mem::swap(
-                        &mut batch,
-                        &mut outbox.entries.lock().unwrap_or_else(PoisonError::into_inner),
-                    );
-                    outbox.has_room.notify_one();
+                let mut is_open = true;
+                while is_open {
+                    is_open = outbox.collect(&mut batch);
                     for entry in batch.drain(..) {
                         record(outbox.checked(entry, loads));
                     }
@@ -64,6 +75,26 @@ impl Outbox {
             });
             send(outbox)
         })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Rests, and then swaps the entries into `batch`, which is empty. Returns whether more may come.
+    fn collect(&self, batch: &mut Vec<Entry>) -> bool {
+        // While responses wait, it does not rest.
+        let is_idle = self.unchecked_bytes.load(Ordering::Relaxed) < MAX_UNCHECKED_BYTES / 16;
+        let rest = if is_idle { COLLECT_INTERVAL } else { Duration::ZERO };
+        let rested = (self.needs_recording).wait_timeout_while(self.lock(), rest, |queue| !queue.is_closed);
+        let (mut queue, _) = rested.unwrap_or_else(PoisonError::into_inner);
+        queue.is_recorder_asleep = queue.entries.is_empty();
+        let woken =
+            (self.needs_recording).wait_while(queue, |queue| queue.is_recorder_asleep && !queue.is_closed);
+        let mut queue = woken.unwrap_or_else(PoisonError::into_inner);
+        std::mem::swap(batch, &mut queue.entries);
+        self.has_room.notify_one();
+        !queue.is_closed
     }
 
     fn checked(&self, entry: Entry, loads: &BoundLoads) -> Completed {
@@ -93,10 +124,13 @@ impl Outbox {
     }
 
     fn push_entry(&self, entry: Entry) {
-        let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let entries = self
-            .has_room
-            .wait_while(entries, |entries| entries.len() >= CAPACITY);
-        entries.unwrap_or_else(PoisonError::into_inner).push(entry);
+        let queue = (self.has_room).wait_while(self.lock(), |queue| queue.entries.len() >= CAPACITY);
+        let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
+        queue.entries.push(entry);
+        let was_asleep = std::mem::take(&mut queue.is_recorder_asleep);
+        drop(queue);
+        if was_asleep {
+            self.needs_recording.notify_one();
+        }
     }
 }
