@@ -64,6 +64,51 @@ fn a_declared_error_neither_acknowledges_nor_loses_a_write() {
 }
 
 #[test]
+fn a_page_that_replaces_the_service_during_the_read_back_proves_no_loss() {
+    for (status, page) in [(200, r#"{"data": "Maintenance"}"#), (404, "no route")] {
+        let state = Mutex::new((0, BTreeMap::new()));
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let (method, path, body) = parts(request);
+            let (reads, items) = &mut *state.lock().unwrap();
+            *reads += u32::from(method == "GET" && !is_rehearsed(path));
+            if *reads > 3 {
+                return reply(status, page);
+            } else if method == "PUT" {
+                items.insert(path.to_owned(), body.to_owned());
+            }
+            items.get(path).map_or(reply(404, "{}"), |value| {
+                reply(200, &format!(r#"{{"data": {value}}}"#))
+            })
+        });
+        let done = read_back(&server, WRITES, &[]);
+        says(&done.expect(3), "what responds in place of the service");
+    }
+}
+
+#[test]
+fn a_write_of_a_model_may_name_its_refusal() {
+    let writes = Mutex::new((0, "null".to_owned()));
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let (method, _, body) = parts(request);
+        let (count, value) = &mut *writes.lock().unwrap();
+        *count += u32::from(method == "PUT");
+        match method {
+            "PUT" if *count % 3 == 0 => return reply(409, "{}"),
+            "PUT" => body.clone_into(value),
+            _ => {}
+        }
+        reply(200, &format!(r#"{{"data": {value}}}"#))
+    });
+    let load = r#"users = 2
+think = "2ms"
+model = "register"
+keys = 1
+read = { request = "/{{ key }}", value = "json('$.data')" }
+write = { request = "PUT /{{ key }}", body = "{{ value }}", applied = "status != 409" }"#;
+    run(&Sandbox::new(), &server, load, &[]).expect_of_run(0);
+}
+
+#[test]
 fn an_error_that_the_condition_leaves_out_proves_a_loss() {
     let server = store(
         r#"{"errors": [{"message": "not found"}], "data": null}"#,

@@ -103,9 +103,8 @@ pub(super) fn reply(
 
     let is_declined =
         matches!(status, Status::Http(code) if function.condition_failed_statuses.contains(&code));
-    let can_be_declined = !function.condition_failed_statuses.is_empty();
     // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
-    if is_declined || (can_be_declined && is_named_refusal(model, call, n, response, status)?) {
+    if is_declined || is_named_refusal(model, call, n, response, status)? {
         return Ok(Some(Reply::default()));
     }
     // To a model, an error that the file does not declare may be a result, such as an absent key.

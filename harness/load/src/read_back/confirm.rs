@@ -4,6 +4,8 @@
 //! page, or it has stopped working. So is that of a write which may have been refused. Such writes are read again after all others.
 //! If those leave the question open, Tally first rehearses once more. A miss that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
 
+use std::cell::Cell;
+
 use tally_clients::Exchange;
 use tally_history::{Doubt, Found, ReadBack};
 use tally_trial::TrialError;
@@ -50,8 +52,12 @@ pub(super) struct Unproven {
     passed_by_absence: bool,
     /// The check reads a listing whose length says little about its entries.
     is_markup: bool,
-    /// The check has held in this pass, so the read works.
+    /// The check has held in this pass, so the read worked then.
     has_held: bool,
+    /// It has held again after all misses, so nothing has begun to respond in place of the service meanwhile.
+    still_holds: bool,
+    /// It now misses all that it had just found. Only a new item can then show that the service is there at all.
+    has_lapsed: bool,
     /// What the second rehearsal showed, once it has run.
     encore: Option<Encore>,
     /// Its items took the place of earlier ones, so the writes of this load are meant to replace each other.
@@ -140,7 +146,9 @@ impl Reader<'_> {
         let is_read_known = match works {
             Some(works) => works || (unproven.has_held && !finding.is_return),
             None if finding.is_return => encore.is_some(),
-            None => unproven.has_held || (is_nothing && (pass.is_early || encore.is_some())),
+            None if unproven.has_lapsed => false,
+            None if pass.is_early || encore.is_some() => unproven.has_held || is_nothing,
+            None => unproven.still_holds,
         };
         let is_unmarked = finding.is_return && doubts::lacks_mark(check);
         // A refused write also spoils the claims of those after it.
@@ -167,7 +175,7 @@ impl Reader<'_> {
         } else if is_foreign && (encore.is_none() || unproven.are_upserts) {
             &|| upsert_doubt(check)
         } else if !is_read_known {
-            if is_nothing
+            if (is_nothing || unproven.has_held)
                 && !finding.is_return
                 && encore.is_none()
                 && unproven.deferred.len() < MAX_DEFERRED_LINES
@@ -193,10 +201,16 @@ impl Reader<'_> {
         writes.remove_all(found);
         writes.remove_all(&pass.undecided_writes.borrow());
 
+        if first.has_held && writes.count() > 0 && first.encore.is_none() {
+            first.has_lapsed = self.has_lapsed(pass, found)?;
+            first.has_held = !first.has_lapsed;
+        }
         let is_needed =
             first.passed_by_absence || (writes.count() > 0 && (first.needs_encore || !first.has_held));
         let mut second = Unproven {
             has_held: first.has_held,
+            still_holds: first.has_held && (first.still_holds || writes.count() > 0),
+            has_lapsed: first.has_lapsed,
             encore: first.encore,
             are_upserts: first.are_upserts,
             ..Unproven::default()
@@ -218,7 +232,7 @@ impl Reader<'_> {
                 && self.is_any_missed(pass, found, |evidence| evidence.own_row().is_foreign)?;
         }
         let may_be_full = first.passed_by_absence && !second.encore.is_some_and(|encore| encore.has_grown);
-        if first.has_held || second.encore.is_some_and(|encore| encore.works != Some(false)) {
+        if first.has_held || (second.encore).is_some_and(|encore| encore.works.unwrap_or(!first.has_lapsed)) {
             writes.remove_all(&self.record_deferred(first.deferred));
         }
         *pass.unproven.get_mut() = second;
@@ -245,6 +259,21 @@ impl Reader<'_> {
             self.recorder.writer.write(|writer| writer.read_back(line));
         }
         writes
+    }
+
+    /// Whether writes that were `found` a moment ago are now missed, and none is still shown. That a deleted item is still
+    /// absent says nothing: so it is from any error page.
+    fn has_lapsed(&self, pass: &Pass<'_>, found: &Writes) -> Result<bool, TrialError> {
+        let writes: Vec<u32> = found.newest_first().take(MAX_WRITES_READ_AGAIN).collect();
+        let has_missed = Cell::new(false);
+        let is_shown = self.read_once_until(pass, &writes, |write, exchange| {
+            let subject = self.subject(pass.check, write);
+            let evidence = Evidence::new(&subject, exchange, None);
+            let found = evidence.judge().found;
+            has_missed.set(has_missed.get() || found.is_miss());
+            found == Found::Kept && evidence.holds_for_any()
+        })?;
+        Ok(has_missed.get() && !is_shown)
     }
 
     /// Whether one of the writes that were `found` a moment ago is now missed, in a reply that `counts`.
