@@ -31,6 +31,7 @@ topics=(
   'features 5 tests/benchmarks/features.py "$TALLY"'
   'scenario-cpu 1 tests/zoo/scenario.py cpu "$TALLY"'
   'scenario-memory 2 tests/zoo/scenario.py memory "$TALLY"'
+  'websockets 2 tests/zoo/socket_load.py "$TALLY"'
   'soak 3 tests/zoo/scenario.py flat "$TALLY"'
   'long-runs 28 tests/benchmarks/soak.py "$TALLY"'
   'killed-run 3 tests/benchmarks/killed_soak.py "$TALLY"'

@@ -225,6 +225,7 @@ fn checker_details(result: &CheckResult) -> String {
     let examined = match result.checker.as_str() {
         CheckResult::RESPONSES => "responses checked",
         CheckResult::ATOMICITY => "interrupted writes read back",
+        CheckResult::DELIVERY => "deliveries to listeners",
         CheckResult::DURABILITY => "acknowledged writes read back",
         _ => "operations examined",
     };

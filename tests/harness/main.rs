@@ -92,6 +92,7 @@ mod users;
 mod validity;
 mod verdicts;
 mod visibility;
+mod websockets;
 mod wire;
 
 /// A second of load on a platform without replicas: the smallest whole run.

@@ -89,12 +89,12 @@ def cpu(program: Path, url: str) -> bool:
     return ratio >= 8
 
 
-def memory_table(subjects: dict[str, Callable[[], Usage]]) -> float:
+def memory_table(subjects: dict[str, Callable[[], Usage]], title: str = f"{CROWD:,} users that think for 1 to 3 s") -> float:
     """Runs two subjects in turn, prints them, and returns the median peak memory of the second relative to the first."""
     rounds = [{name: run() for name, run in subjects.items()} for _ in range(ROUNDS)]
     peaks = {name: [runs[name].peak_mib for runs in rounds] for name in subjects}
     first, second = subjects
-    head(f"{CROWD:,} users that think for 1 to 3 s", "ratio", "peak memory, MiB", "requests", "requests per CPU-second")
+    head(title, "ratio", "peak memory, MiB", "requests", "requests per CPU-second")
     for name in subjects:
         row(
             name,

@@ -8,6 +8,7 @@
 //! | responses | responses pass their checks | *unmet* (broken) |
 //! | availability | the service serves again after its faults | *outage* (broken) |
 //! | durability | acknowledged writes are found when they are read back | *lost*, *wrong*, *duplicated* (unsafe); *late* (clean, or *non-monotonic* under read-your-writes) |
+//! | delivery | listeners get the messages that they are owed | *lost*, *duplicated* (unsafe); *reordered* (broken) |
 //! | register | the reads and writes of each key are linearizable | *wrong*, *conflicting* (unsafe) |
 //! | one per load with a `model` | see `tally_consistency` | *lost*, *duplicated*, *wrong*, *conflicting* (unsafe) |
 //!
@@ -20,6 +21,7 @@ mod accesses;
 mod atomicity;
 mod availability;
 mod checker;
+mod delivery;
 mod durability;
 mod export;
 mod finding;

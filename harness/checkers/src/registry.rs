@@ -40,6 +40,7 @@ impl Default for Registry {
                 new_checker::<atomicity::Atomicity>,
                 new_checker::<crate::accesses::Accesses>,
                 model::new,
+                crate::delivery::new,
             ],
             plugins: Vec::new(),
         }

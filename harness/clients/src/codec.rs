@@ -9,6 +9,7 @@ pub(crate) mod http1;
 mod http2;
 mod postgres;
 mod resp;
+pub(crate) mod websocket;
 
 use std::fmt::{self, Debug};
 use std::net::SocketAddr;
@@ -47,7 +48,7 @@ impl From<&'static str> for DecodeError {
 /// The protocol state of one connection. It runs on the sending thread, so it must not block.
 ///
 /// A request is given as the bytes that its [`Source`](crate::Source) wrote, with an id that is unique among those in flight.
-pub trait Codec: Debug + Send {
+pub trait Codec: Debug + Send + Sync {
     /// Appends what the client says before its first request.
     fn open(&mut self, _out: &mut Vec<u8>) {}
 

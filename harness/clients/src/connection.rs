@@ -12,6 +12,7 @@ use rustls::ClientConnection;
 
 use crate::codec::Codec;
 use crate::codec::events::StreamEnd;
+use crate::codec::websocket::request::Verb;
 
 /// The id of a request that is not part of the schedule: the warm-up request.
 pub(crate) const WARM_UP_ID: u32 = u32::MAX;
@@ -92,6 +93,8 @@ pub(crate) struct Connection {
     pub(crate) is_used: bool,
     /// The user that it belongs to; none if it is shared.
     pub(crate) owner: Option<u32>,
+    /// The id of the user whose WebSocket it is.
+    pub(crate) websocket_of: Option<u32>,
     /// The index of its address.
     pub(crate) address: usize,
     /// Counts uses of the slot, so that an event of an earlier connection is recognised.
@@ -126,6 +129,20 @@ impl Connection {
     pub(crate) fn has_room(&self) -> bool {
         let capacity = self.codec.as_ref().map_or(0, |codec| codec.capacity());
         self.phase == Phase::Open && !self.is_draining && !self.is_blocked && self.in_flight.len() < capacity
+    }
+
+    /// Whether it will never take another request.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.is_draining || self.codec.as_ref().is_none_or(|codec| codec.capacity() == 0)
+    }
+
+    /// Tells the server that a WebSocket ends on purpose, as far as that can be done without waiting.
+    pub(crate) fn say_goodbye(&mut self) {
+        if let Some(codec) = &mut self.codec
+            && codec.encode(WARM_UP_ID, Verb::CLOSE, &mut self.out).is_ok()
+        {
+            let _ = self.flush();
+        }
     }
 
     /// Appends `bytes` and `upload`, the newest request in flight, to the output.

@@ -46,9 +46,11 @@ mod supply;
 mod tls;
 mod urgency;
 mod validity;
+mod websocket;
 
 pub use codec::commands::{CommandError, Login, end_command, push_argument};
 pub use codec::events::{Events, StreamEnd};
+pub use codec::websocket::request::{MessageRules, SWITCHED};
 pub use codec::{Codec, CodecFactory, DecodeError, Decoded, Event, Link, Message};
 pub use control::Control;
 pub use descriptors::reserve_files;
@@ -70,3 +72,4 @@ pub use shards::Shards;
 pub use source::{RequestList, ScheduledRequest, Source};
 pub use tls::{Tls, TlsError, TlsFiles};
 pub use validity::{LAG_FLOOR, is_valid, lag_bound, nanos_histogram, sent_beyond};
+pub use websocket::WebSocket;

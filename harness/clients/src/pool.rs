@@ -5,6 +5,7 @@
 //! nanoseconds since the start of the run.
 
 mod owned;
+mod websockets;
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -322,6 +323,12 @@ impl Pool {
         if connection.phase != Phase::Open {
             return self.move_to_list(slot, None);
         }
+        if connection.websocket_of.is_some() {
+            if connection.in_flight.is_empty() && connection.is_spent() {
+                self.close(slot);
+            }
+            return;
+        }
         let has_room = connection.has_room();
         if !connection.in_flight.is_empty() {
             self.move_to_list(slot, has_room.then_some(List::Shared));
@@ -355,10 +362,10 @@ impl Pool {
 
     /// Whether a connection has outlived [`Options::connection_lifetime`]: each has its own limit, between 0.5 and 1.5 times that.
     pub(crate) fn is_past_lifetime(&self, slot: u32, now: u64) -> bool {
-        let Some(lifetime_ns) = self.lifetime_ns else {
+        let connection = &self.slots[slot as usize];
+        let Some(lifetime_ns) = self.lifetime_ns.filter(|_| connection.websocket_of.is_none()) else {
             return false;
         };
-        let connection = &self.slots[slot as usize];
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
         let token = connection.token(slot);
         let hash = (token ^ (token >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -392,16 +399,8 @@ impl Pool {
 
     fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<u32> {
         let stream = connect(self.codec.destination(self.addresses[address].socket))?;
-        let Some(&slot) = self.vacant.last() else {
-            return Err(io::Error::other("the connection pool is full"));
-        };
-        // Unused slots are taken in ascending order.
-        if slot as usize == self.slots.len() {
-            self.slots.push(Connection::default());
-        }
+        let slot = self.occupy(&stream)?;
         let connection = &mut self.slots[slot as usize];
-        register_with_epoll(&self.epoll, &stream, connection.token(slot))?;
-        self.vacant.pop();
         self.connecting += 1;
         connection.phase = Phase::Connecting;
         connection.stream = Some(stream);
@@ -410,6 +409,20 @@ impl Pool {
         if let Some(id) = request {
             connection.in_flight.push_back(InFlight::new(id, now, None));
         }
+        Ok(slot)
+    }
+
+    /// Takes a vacant slot, and watches `stream` for it.
+    fn occupy(&mut self, stream: &TcpStream) -> io::Result<u32> {
+        let Some(&slot) = self.vacant.last() else {
+            return Err(io::Error::other("the connection pool is full"));
+        };
+        // Unused slots are taken in ascending order.
+        if slot as usize == self.slots.len() {
+            self.slots.push(Connection::default());
+        }
+        register_with_epoll(&self.epoll, stream, self.slots[slot as usize].token(slot))?;
+        self.vacant.pop();
         Ok(slot)
     }
 

@@ -6,6 +6,7 @@ use crate::codec::events::StreamEnd;
 use crate::redirect::Hop;
 use crate::response::Response;
 use crate::sent::Exchange;
+use crate::websocket::WebSocket;
 
 /// Virtual users, each with at most one request in flight. They are numbered densely from 0.
 ///
@@ -65,6 +66,21 @@ pub trait Script: Send {
     /// How many redirects the current request of `user` may follow; none to use the limit in the options.
     fn max_redirects(&self, _user: u32) -> Option<u8> {
         None
+    }
+
+    /// Whether any of its users has a [`Self::websocket`].
+    fn has_websockets(&self) -> bool {
+        false
+    }
+
+    /// The WebSocket of `user`, open or not.
+    fn websocket(&mut self, _user: u32) -> Option<&mut WebSocket> {
+        None
+    }
+
+    /// Whether `message` is the one that the current request of `user` waits for.
+    fn is_awaited(&self, _user: u32, _message: &Response) -> bool {
+        true
     }
 
     /// Called when an attempt of `user` fails, with the part of the response that had arrived.

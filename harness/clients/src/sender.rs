@@ -11,6 +11,7 @@ mod outcome;
 mod redirects;
 mod slots;
 mod sockets;
+mod websockets;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -93,6 +94,8 @@ pub(crate) struct Sender<'a> {
     pub(crate) control: &'a Control,
     pub(crate) clock: Clock,
     supply: Supply<'a>,
+    /// See [`Script::has_websockets`](crate::Script::has_websockets).
+    has_websockets: bool,
     /// Requests that are started and not resolved.
     pub(crate) in_flight: u32,
     retries: Retries,
@@ -164,6 +167,7 @@ impl<'a> Sender<'a> {
             retries: Retries::new(RETRY_QUEUE_CAPACITY, options.seed),
             redirects: BTreeMap::new(),
             cluster_redirects: BTreeMap::new(),
+            has_websockets: matches!(&supply, Supply::Scripted(scripted) if scripted.script.has_websockets()),
             supply,
             pool,
             delivery: channels.delivery,
@@ -226,7 +230,12 @@ impl<'a> Sender<'a> {
     }
 
     fn can_send(&self) -> bool {
-        self.can_deliver() && (self.pool.spare_capacity() > 0 || self.pool.may_grow())
+        // A request for an open WebSocket needs no connection of the pool.
+        self.can_deliver() && (self.has_connection() || self.has_websockets)
+    }
+
+    fn has_connection(&self) -> bool {
+        self.pool.spare_capacity() > 0 || self.pool.may_grow()
     }
 
     /// Whether there is room to buffer more responses.
@@ -292,7 +301,7 @@ impl<'a> Sender<'a> {
         self.open_spare_connection(due, now);
         let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
         let spin_start = due.map(|due| due - spin);
-        let next_follow_up = if self.can_send() {
+        let next_follow_up = if self.can_deliver() && self.has_connection() {
             self.next_follow_up()
         } else {
             None
@@ -468,6 +477,7 @@ impl<'a> Sender<'a> {
     /// Hands over what is left, and returns the counts. This may block, so call it only after sending has ended.
     pub(crate) fn close(mut self) -> Counters {
         self.counters.report.elapsed = Duration::from_nanos(self.clock.now());
+        self.park_websockets();
         if let Supply::Planned(planned) = self.supply {
             self.counters.report.stalled = planned.requests.stalled;
             planned.requests.close();

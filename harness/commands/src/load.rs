@@ -20,7 +20,8 @@ use tally_runner::run::Settings;
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Load {
     /// The URL to request: `http://127.0.0.1:8080/orders`. It may contain values: `/orders/{{ id }}`, `{{ row.user }}`. For a gRPC service,
-    /// the method to call: `grpc://127.0.0.1:50051/shop.Orders/Create`.
+    /// the method to call: `grpc://127.0.0.1:50051/shop.Orders/Create`. With `ws://` or `wss://`, each request sends the body on an open
+    /// WebSocket and waits for the next message; without a body, it only opens one.
     #[arg(value_name = "URL")]
     pub(crate) url: String,
     /// Request rate: `200/s`, `50/1s`.
@@ -311,11 +312,12 @@ fn is_for_every_request(args: &Load, flag: &str) -> bool {
 
 /// Whether a gRPC method is called: the URL says so, or `--proto` is given.
 fn is_grpc_call(args: &Load) -> bool {
+    args.proto.is_some() || has_scheme(args, ["grpc", "grpcs"])
+}
+
+fn has_scheme(args: &Load, names: [&str; 2]) -> bool {
     let scheme = args.url.split("://").next().unwrap_or_default();
-    args.proto.is_some()
-        || ["grpc", "grpcs"]
-            .iter()
-            .any(|known| scheme.eq_ignore_ascii_case(known))
+    names.iter().any(|known| scheme.eq_ignore_ascii_case(known))
 }
 
 fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
@@ -333,6 +335,66 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
     }
 
     let body = args.body.as_deref().map(read_body).transpose()?;
+    if has_scheme(args, ["ws", "wss"]) {
+        load.extend(websocket_keys(args, path, body)?);
+    } else {
+        load.extend(request_keys(args, path, body)?);
+    }
+
+    if let Some(data) = &args.data {
+        // With `--out` nothing runs yet, so the table need not exist.
+        let looks_like_body = data.to_string_lossy().contains(['{', '[', '=', '@']);
+        if !data.exists() && (args.save.is_none() || looks_like_body) {
+            let shown: String = data.to_string_lossy().chars().take(200).collect();
+            return Err((
+                format!(
+                    "{}: cannot be read: `--data` needs a file, and there is none of this name",
+                    shown.escape_debug()
+                ),
+                DATA_HELP.to_owned(),
+            ));
+        }
+        load.insert("data".to_owned(), absolute_path(data)?);
+    }
+    Ok(Value::Table(load))
+}
+
+/// The steps of a load on a WebSocket.
+fn websocket_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, ProblemWithHelp> {
+    if args.method.is_some() {
+        return Err((
+            "a WebSocket has no method".to_owned(),
+            "leave out `-X`".to_owned(),
+        ));
+    }
+    let mut open = table([
+        ("name", text("connect")),
+        ("request", text(&format!("WS {path}"))),
+    ]);
+    let headers = headers(&args.headers)?;
+    if let Some(keys) = open.as_table_mut().filter(|_| !headers.is_empty()) {
+        keys.insert("headers".to_owned(), Value::Table(headers));
+    }
+    let mut load = Table::new();
+    let steps = if let Some(body) = body {
+        load.insert("login".to_owned(), open);
+        let key = if body.key == "body" { "send" } else { "send_file" };
+        vec![table([
+            ("name", text("send")),
+            (key, body.value),
+            ("wait", text("status == 101")),
+        ])]
+    } else {
+        vec![open]
+    };
+    load.insert("steps".to_owned(), Value::Array(steps));
+    Ok(load)
+}
+
+/// The request of a load on HTTP or gRPC.
+fn request_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, ProblemWithHelp> {
+    let mut load = Table::new();
+    let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     let is_grpc_call = is_grpc_call(args);
     if is_grpc_call && let Some(method) = &args.method {
         let what = format!("a gRPC call is always a POST, not `{}`", method.escape_debug());
@@ -373,22 +435,7 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
         put("headers", Value::Table(headers));
     }
 
-    if let Some(data) = &args.data {
-        // With `--out` nothing runs yet, so the table need not exist.
-        let looks_like_body = data.to_string_lossy().contains(['{', '[', '=', '@']);
-        if !data.exists() && (args.save.is_none() || looks_like_body) {
-            let shown: String = data.to_string_lossy().chars().take(200).collect();
-            return Err((
-                format!(
-                    "{}: cannot be read: `--data` needs a file, and there is none of this name",
-                    shown.escape_debug()
-                ),
-                DATA_HELP.to_owned(),
-            ));
-        }
-        put("data", absolute_path(data)?);
-    }
-    Ok(Value::Table(load))
+    Ok(load)
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.

@@ -15,6 +15,7 @@ mod running;
 mod runtime;
 mod scenario;
 mod scrape;
+mod senders;
 mod structured;
 mod target;
 mod url;
@@ -43,7 +44,8 @@ pub use request::{CommandLine, Connect, Data, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
 pub use scenario::{
-    Block, Branch, Capture, Effect, Flow, Group, MAX_PASSES, Millionths, Repeat, Scenario, Step, Stream,
+    Block, Branch, Capture, Effect, Flow, Group, Listener, MAX_PASSES, Millionths, Repeat, Scenario, Step,
+    Stream,
 };
 pub use scrape::{Scrape, Selector};
 pub(crate) use scrape::{ScrapeKeys, read_scrapes};

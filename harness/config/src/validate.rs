@@ -5,6 +5,7 @@ mod faults;
 mod metrics;
 mod selection;
 mod service;
+mod websockets;
 
 use std::time::Duration;
 
@@ -60,6 +61,7 @@ pub(crate) fn check(
     check_request_limit(experiment, places, diagnostics);
     if let Some(service) = experiment.requested_service() {
         checks::check(experiment, service, places, diagnostics);
+        websockets::check(experiment, service, places, diagnostics);
         service::check(experiment, service, places, diagnostics);
     }
     metrics::check(experiment, places, diagnostics);

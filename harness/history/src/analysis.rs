@@ -126,7 +126,7 @@ impl Analysis {
         })?;
         analysis.torn = tail != Tail::Clean;
         analysis.rows.close_chunk();
-        analysis.users.rows.close_chunk();
+        analysis.users.finish(&analysis.classes.contract);
 
         analysis.samples = trial.series()?.0;
         for plugin in plugins {

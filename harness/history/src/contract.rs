@@ -90,6 +90,9 @@ pub struct LoadContract {
     /// The names of its custom metrics, each with whether it is a duration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<(String, bool)>,
+    /// What its users listen for on their WebSockets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listening: Option<Listening>,
 }
 
 impl LoadContract {
@@ -99,6 +102,23 @@ impl LoadContract {
             .iter()
             .position(|tolerance| step.is_none_or(|step| tolerance.steps.contains(&step)))
     }
+}
+
+/// What is promised to the users of a load that listen.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listening {
+    /// The index of the load that sends, and of its step if it has steps.
+    pub sender: (u16, Option<u16>),
+    /// Whether the sender's success is the service's own word, and not only a pong.
+    pub is_acknowledged: bool,
+    /// Whether every message arrives.
+    pub loses_none: bool,
+    /// Whether none arrives twice.
+    pub duplicates_none: bool,
+    /// Whether they arrive in the order in which they were sent.
+    pub fifo: bool,
+    /// The least time after which a message is lost.
+    pub within: u64,
 }
 
 /// A check of responses.

@@ -96,6 +96,8 @@ impl CheckResult {
     pub const ATOMICITY: &str = "atomicity";
     /// The name of the checker of recovery from faults.
     pub const AVAILABILITY: &str = "availability";
+    /// The name of the checker of messages to listeners.
+    pub const DELIVERY: &str = "delivery";
     /// The name of the checker of acknowledged writes.
     pub const DURABILITY: &str = "durability";
     /// The name of the checker of the load's own responses.

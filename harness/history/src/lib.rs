@@ -33,6 +33,7 @@ mod comparison;
 mod contract;
 mod coverage;
 mod data;
+mod delivery;
 mod durable;
 mod environment;
 mod error;
@@ -91,9 +92,10 @@ pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,
 };
-pub use contract::{CheckContract, Contract, LoadContract, ReadBackContract, Tolerance};
+pub use contract::{CheckContract, Contract, Listening, LoadContract, ReadBackContract, Tolerance};
 pub use coverage::Coverage;
 pub use data::{DataAccess, keep_data, remove_data};
+pub use delivery::{DELIVERY_SAMPLE, Deliveries, SentMessage, Socket};
 pub use durable::read_json;
 pub use environment::{Build, Environment, load_average};
 pub use error::{HistoryError, Result};
@@ -117,7 +119,7 @@ pub use metric::{
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep, doubtful_replies};
 pub use name::{COMPARISONS, utc_time};
 pub use op::{
-    Cause, Completion, OWN_LIMIT, Observed, Op, Outcome, REDIRECTED, RegisterOp, RequestRecord,
+    Cause, Completion, Messages, OWN_LIMIT, Observed, Op, Outcome, REDIRECTED, RegisterOp, RequestRecord,
     STREAM_SAMPLES, Timing, Transcript, group_sample,
 };
 pub use outage::{Lapse, Outage};

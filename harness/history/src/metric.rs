@@ -207,6 +207,8 @@ metrics! {
         "The time from when a request was due to the first server-sent event of its response.";
     EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
+    DeliveryTime = "delivery_time", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Sampled,
+        "The time from when a message was due until a listener got it, for each listener. One that never arrived has no time.";
     TimeToVisible = "time_to_visible", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Visibility,
         "The time from the acknowledgement of a write until its read-back finds it. If an expectation names it, Tally reads a sample of the writes during the load, which gives bounds for a percentile.";
     Rss = "rss", ALL_SUBJECTS, DuringTrial, Source::Bytes(Sample::largest_rss),

@@ -1,5 +1,6 @@
 //! An operation on a service and its completion: the unit of the history that checkers and metrics read.
 
+mod messages;
 mod plain;
 mod stored;
 
@@ -8,6 +9,7 @@ pub(crate) use plain::PlainReader;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use self::messages::Messages;
 use crate::status::{Meaning, Status};
 
 /// The [samples](Completion::samples) of a stream of server-sent events, each with whether it is a duration. The name of a custom
@@ -226,6 +228,8 @@ pub struct Completion {
     pub elsewhere: bool,
     /// The response is no success, and the request alone decides it. So no fault excuses it, and it is no sign of an outage.
     pub is_deterministic: bool,
+    /// What it sent to listeners, or heard as one.
+    pub messages: Option<Box<Messages>>,
 }
 
 impl Completion {
@@ -257,6 +261,7 @@ impl Completion {
             samples: Vec::new(),
             elsewhere: false,
             is_deterministic: false,
+            messages: None,
         }
     }
 

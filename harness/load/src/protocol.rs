@@ -8,6 +8,7 @@ mod http;
 mod postgres;
 mod resp;
 mod was_served;
+mod websocket;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -140,6 +141,16 @@ fn select(name: Option<&str>, is_grpc: bool) -> &'static dyn Protocol {
     }
 }
 
+/// A WebSocket too is selected by the request, and begins on any connection of HTTP/1.1.
+fn of_websocket(request: &Request) -> Option<&'static dyn Protocol> {
+    if request.opens_websocket() {
+        return Some(&websocket::WebSocket::Handshake);
+    }
+    request
+        .needs_websocket()
+        .then_some(&websocket::WebSocket::Message)
+}
+
 /// A request that is ready to be written again and again, with its protocol.
 #[derive(Clone, Debug)]
 pub struct PreparedRequest {
@@ -172,7 +183,7 @@ impl PreparedRequest {
         // Only commands have a syntax. Any other request is HTTP or gRPC, whatever the service's protocol.
         let protocol_name = request.syntax.and(service.client.protocol.as_deref());
         Ok(Self {
-            protocol: select(protocol_name, request.is_grpc()),
+            protocol: of_websocket(request).unwrap_or_else(|| select(protocol_name, request.is_grpc())),
             bound,
             is_safe: matches!(request.method.name(), "GET" | "HEAD"),
             was_served: WasServed::default(),
@@ -196,7 +207,7 @@ impl PreparedRequest {
         let mut bound = request.bind(scope, authority, &[])?;
         bound.is_secure = is_secure;
         Ok(Self {
-            protocol: &http::Http,
+            protocol: of_websocket(request).unwrap_or(&http::Http),
             bound,
             is_safe: matches!(request.method.name(), "GET" | "HEAD"),
             was_served: WasServed::default(),

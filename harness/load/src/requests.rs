@@ -20,6 +20,7 @@ pub(crate) mod steps;
 pub(crate) mod table;
 mod tolerances;
 mod variables;
+pub(crate) mod websockets;
 
 use std::cell::Cell;
 use std::sync::atomic::AtomicU32;
@@ -91,6 +92,11 @@ pub(crate) struct BoundLoad {
     pub(crate) sends_numbers: bool,
     /// How many iterations its plan has; 0 if that depends on the service.
     pub(crate) planned_iterations: u64,
+}
+
+/// What stands before the number in an `{{ id }}` of the trial `tag`, except for a dash, and what stands after it.
+fn id_parts(tag: &str) -> (&str, &str) {
+    tag.split_at(tag.rfind('-').unwrap_or(tag.len()))
 }
 
 impl BoundLoad {
@@ -212,7 +218,7 @@ impl BoundLoads {
     /// Appends the id of request `n`, which is `RUN-N-TRIAL`. The trial's number comes last so that no id contains
     /// another: a search for the id of request 8 must not find request 84.
     pub(crate) fn write_id(&self, n: u64, id: &mut String) {
-        let (run, dash_and_trial) = self.tag.split_at(self.tag.rfind('-').unwrap_or(self.tag.len()));
+        let (run, dash_and_trial) = id_parts(&self.tag);
         id.extend([run, "-"]);
         id.push_str(itoa::Buffer::new().format(n));
         id.push_str(dash_and_trial);

@@ -11,6 +11,7 @@ mod step;
 pub(crate) mod untimed;
 mod user;
 pub(crate) mod walk;
+mod websocket;
 
 use std::time::Duration;
 
@@ -93,6 +94,29 @@ impl Behavior for ScenarioUsers<'_> {
         self.users[turn.user as usize].write(self.steps, turn.lane, out)
     }
 
+    fn has_websockets(&self) -> bool {
+        self.steps.has_websockets()
+    }
+
+    fn websocket(&mut self, user: u32) -> Option<&mut tally_clients::WebSocket> {
+        self.users
+            .get_mut(user as usize)?
+            .session
+            .websocket
+            .as_deref_mut()
+    }
+
+    fn is_awaited(&self, user: u32, message: &Response) -> bool {
+        let session = &self.users[user as usize].session;
+        self.steps.is_awaited(self.step(user, 0), session, message)
+    }
+
+    fn leave(&mut self, user: u32) {
+        if let Some(own) = self.websocket(user) {
+            own.abandon();
+        }
+    }
+
     fn fork(&mut self, user: u32) -> u32 {
         std::mem::take(&mut self.users[user as usize].iteration.lanes_to_start)
     }
@@ -126,6 +150,7 @@ impl Behavior for ScenarioUsers<'_> {
         let step = user.iteration.step(turn.lane);
         let sent = &exchange.sent;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
+        user.note_websocket(steps, step, exchange, &mut done);
         let cured_login_age = user.take_cured_denial(step, &done);
         // An iteration that was stuck from its start has one unsent request, which only records the reason.
         let next = if let Some(why) = &user.iteration.stuck_reason {
@@ -168,8 +193,11 @@ impl Behavior for ScenarioUsers<'_> {
         let User {
             first_turn,
             iteration,
+            socket,
+            session,
             ..
         } = &mut self.users[user as usize];
+        socket.end_iteration(session);
         let scenario = self.steps.scenario;
         let versions = std::mem::take(&mut iteration.versions);
         scenario

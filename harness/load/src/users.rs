@@ -267,6 +267,7 @@ impl<'a> Users<'a> {
         // The user has finished, or must wait for a later stage.
         if due != Some(earliest) {
             self.set_active(user, false);
+            self.behavior.leave(user);
         }
         if let Some(due) = due {
             self.due_queue.push(Reverse((due, self.first_lane_id(user))));
@@ -581,6 +582,18 @@ impl Script for Users<'_> {
     fn stream_end(&self, id: u32) -> Option<tally_clients::StreamEnd> {
         let (user, lane) = self.user_and_lane(id);
         self.behavior.stream_end(user, lane)
+    }
+
+    fn has_websockets(&self) -> bool {
+        self.behavior.has_websockets()
+    }
+
+    fn websocket(&mut self, id: u32) -> Option<&mut tally_clients::WebSocket> {
+        self.behavior.websocket(id >> self.lane_bits)
+    }
+
+    fn is_awaited(&self, id: u32, message: &Response) -> bool {
+        self.behavior.is_awaited(id >> self.lane_bits, message)
     }
 
     fn on_partial(&mut self, id: u32, response: Response) {

@@ -21,6 +21,8 @@ pub use row_files::{RowFiles, has_placeholder, media_type};
 
 /// In place of a method: a call of a gRPC method, as in `GRPC shop.Orders/Create`.
 const GRPC: &str = "GRPC";
+/// In place of a method: the handshake of a WebSocket, as in `WS /chat`.
+const WEBSOCKET: &str = "WS";
 /// How many words of a command request [`Request::line`] shows.
 const MAX_SHOWN_WORDS: usize = 16;
 
@@ -238,6 +240,21 @@ impl Request {
     /// Whether it is a gRPC call.
     pub fn is_grpc(&self) -> bool {
         self.method.name() == GRPC
+    }
+
+    /// A use of the user's WebSocket. It has no path, and the `verb` is one that the engine knows, such as `PING`.
+    pub fn on_websocket(verb: &str) -> Self {
+        Self::new(Method(verb.to_owned()), Template::literal(""))
+    }
+
+    /// Whether it is the handshake of a WebSocket.
+    pub fn opens_websocket(&self) -> bool {
+        self.method.name() == WEBSOCKET
+    }
+
+    /// Whether it [uses](Self::on_websocket) a WebSocket that is open.
+    pub fn needs_websocket(&self) -> bool {
+        self.syntax.is_none() && self.path.text().is_empty()
     }
 
     /// The request on one line, for display: `POST /orders/{{ id }}`, or the first words of its commands.

@@ -362,7 +362,10 @@ fn outcomes(doc: &mut Document, window: &WindowSummary) {
         (counts.late, "sent late (by over 5 ms)"),
         (counts.dropped, "never sent"),
         (counts.recovered, "succeeded after a retry"),
-        (counts.session_expired, "met an expired login"),
+        (
+            counts.session_expired,
+            "met an expired login or a WebSocket that a fault had cut",
+        ),
         (counts.followed_redirect, "followed a redirect"),
         (counts.resent, "resent because an idle connection closed"),
     ];

@@ -48,6 +48,17 @@ pub(super) fn summary_lines(doc: &mut Document, breakdown: &Breakdown) {
         ));
     }
 
+    if let Some(delivery) =
+        find_metric((tally_history::DELIVERY_SAMPLE, true)).filter(|metric| metric.count > 0)
+    {
+        let [median, p95, max] = [tally_history::Function::Median.to_string().as_str(), "p95", "max"]
+            .map(|function| formatted_value(delivery, function));
+        doc.paragraph(format!(
+            "deliveries to listeners: {}; delivery_time p50 {median}, p95 {p95}, max {max}",
+            unit::count(delivery.count)
+        ));
+    }
+
     // Tally's own samples, such as `stream.events`, have a dot in their names.
     let custom = breakdown
         .metrics

@@ -7,7 +7,7 @@ fn runs(script: &str, file: &str) -> bool {
     let mut commands = script.lines().filter(|line| !line.trim_start().starts_with('#'));
     commands.any(|line| {
         let mut words = line
-            .split([' ', ';'])
+            .split([' ', ';', '(', ')', '"'])
             .skip_while(|word| !["run", "experiment"].contains(word));
         words.any(|word| word == file)
     })
@@ -33,6 +33,7 @@ fn every_example_is_listed_and_run() {
             None if let Some(file) = name.strip_prefix("containers/") => ("tests/nodes/run", file),
             None if name.starts_with("apps/") => ("tests/apps/run", name),
             None if name.starts_with("logins/") => ("tests/logins/run", name),
+            None if name.starts_with("websocket/") => ("tests/zoo/sockets.py", path.as_str()),
             None if name.starts_with("functions/") => (".ci/stages/handlers", path.as_str()),
             None => ("tests/service/run", name),
         };

@@ -4,6 +4,7 @@
 //! the pool. A *follow-up* is a retry or a redirect. *Lag* is how long after its due time a request is sent.
 
 use super::{MAX_BURST, READ_COST_NS, Sender};
+use crate::codec::websocket::request::Verb;
 use crate::connection::InFlight;
 use crate::limits::Priority;
 use crate::options::Loop;
@@ -92,10 +93,10 @@ impl Sender<'_> {
                 break;
             }
 
-            // In these two cases, the server is not known until the script has built the request.
+            // In these cases, the connection is not known until the script has built the request.
             let follows_url = !self.options.origins.is_empty() && self.supply.follows_url(id);
             let is_routed_by_key = self.supply.is_scripted() && self.shards().is_some();
-            if (follows_url || is_routed_by_key) && self.can_send() {
+            if (follows_url || is_routed_by_key || self.has_websockets) && self.can_send() {
                 sent += 1;
                 self.take_and_start(id, now);
                 continue;
@@ -156,7 +157,9 @@ impl Sender<'_> {
     fn take_and_start(&mut self, id: u32, now: u64) {
         self.supply.pop(id);
         self.begin_attempt(id, now);
-        if let Some(choice) = self.choose_connection(id, now) {
+        if self.send_on_websocket(id, now) {
+            self.charge_rate_limit(now);
+        } else if let Some(choice) = self.choose_connection(id, now) {
             self.send_on(choice, id, now);
             self.charge_rate_limit(now);
         } else {
@@ -184,6 +187,11 @@ impl Sender<'_> {
         } else if self.ready_at(Priority::FollowUp) > now {
             self.follow_ups_held_until = self.ready_at(Priority::FollowUp);
             return false;
+        } else if self.verb(id).is_some_and(|verb| verb != Verb::Open) {
+            // Its WebSocket was lost with the attempt.
+            self.retries.pop();
+            self.give_up_waiting(id, Failure::Reset, now);
+            return true;
         } else {
             let Some(choice) = self.choose_connection(id, now) else {
                 return false;
@@ -284,7 +292,7 @@ impl Sender<'_> {
     }
 
     /// Sends `id` on the chosen connection, which may have to be opened first.
-    fn send_on(&mut self, choice: Choice, id: u32, now: u64) {
+    pub(super) fn send_on(&mut self, choice: Choice, id: u32, now: u64) {
         self.last_start = now;
         match choice {
             Choice::Open(slot) => {

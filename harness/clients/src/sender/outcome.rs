@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use super::Sender;
 use crate::codec::Message;
+use crate::codec::websocket::request::Verb;
 use crate::options::Loop;
 use crate::sent::{Failure, SendError};
 use crate::supply::Supply;
@@ -95,7 +96,8 @@ impl Sender<'_> {
     /// Whether the policy allows no other attempt of `id`.
     pub(super) fn is_last_attempt(&self, id: u32) -> bool {
         let sent = &self.supply.slot(id).sent;
-        sent.attempts.saturating_sub(sent.resent) >= self.options.retry.attempts
+        let has_lost_websocket = self.verb(id).is_some_and(|verb| verb != Verb::Open);
+        has_lost_websocket || sent.attempts.saturating_sub(sent.resent) >= self.options.retry.attempts
     }
 
     /// Resends a request that the server did not process. This cannot make the server do anything twice.
@@ -193,6 +195,7 @@ impl Sender<'_> {
             delivery.record_resolved(&slot.sent, response, now);
         }
         self.supply.on_resolved(id, redirected, response, deadline, now);
+        self.close_abandoned(id);
 
         if self.options.connects_per_user
             && let Supply::Scripted(scripted) = &mut self.supply

@@ -13,6 +13,8 @@ use rustix::io::Errno;
 use super::Sender;
 use super::redirects::Redirected;
 use crate::arrival::read_timestamped;
+use crate::codec::websocket::INCOMING_ID;
+use crate::codec::websocket::request::Verb;
 use crate::codec::{DecodeError, Event};
 use crate::connection::{InFlight, Phase, WARM_UP_ID};
 use crate::endpoint::is_self_connected;
@@ -141,12 +143,23 @@ impl Sender<'_> {
     /// Encodes the newest request of a connection, and sends it unless more of the same burst may follow there.
     pub(super) fn encode(&mut self, slot: u32, now: u64) {
         let server = self.pool.server(slot);
-        let connection = &mut self.pool.slots[slot as usize];
-        if let Some(id) = connection.in_flight.back().map(|request| request.id) {
+        if let Some(id) = self.pool.slots[slot as usize]
+            .in_flight
+            .back()
+            .map(|request| request.id)
+        {
+            let verb = (id != WARM_UP_ID).then(|| self.verb(id)).flatten();
+            if verb == Some(Verb::Open) {
+                self.begin_websocket(slot, id);
+            }
+            let connection = &mut self.pool.slots[slot as usize];
             let encoded = match Self::request_bytes(self.options, &self.supply, &self.redirects, id) {
                 [] => Err("the request cannot be built from its values"),
                 bytes => {
-                    let addressed = self.options.endpoint.with_host_header(bytes, server);
+                    let has_head = verb.is_none_or(|verb| verb == Verb::Open);
+                    let addressed = has_head
+                        .then(|| self.options.endpoint.with_host_header(bytes, server))
+                        .flatten();
                     let bytes = addressed.as_deref().unwrap_or(bytes);
                     // A redirected request has its body in `bytes`.
                     let is_original = id != WARM_UP_ID && !self.redirects.contains_key(&id);
@@ -314,6 +327,13 @@ impl Sender<'_> {
     fn on_decoded(&mut self, slot: u32, arrived: u64, now: u64) {
         let mut decoded = std::mem::take(&mut self.decoded);
         for &(id, event) in &decoded.events {
+            let id = match event {
+                Event::Response(message) if id == INCOMING_ID => {
+                    let awaiting = self.on_incoming(slot, &message, &decoded.bytes, arrived);
+                    awaiting.unwrap_or(id)
+                }
+                _ => id,
+            };
             let is_old = self.pool.is_past_lifetime(slot, now);
             let connection = &mut self.pool.slots[slot as usize];
             let Some(index) = connection.in_flight.iter().position(|request| request.id == id) else {

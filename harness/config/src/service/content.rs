@@ -58,8 +58,24 @@ impl crate::FromValue for FormField {
 }
 
 impl Content {
-    /// Adds the headers and body to the `request` of `table`.
+    /// Adds the headers and body to the `request` of `table`, which is no step.
     pub(super) fn apply_to_request(
+        &self,
+        request: Option<&Request>,
+        table: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Request> {
+        if request.is_some_and(Request::opens_websocket) {
+            table
+                .invalid("request", "F0210", "only a step can open a WebSocket", diagnostics)
+                .label("here")
+                .help("write `steps = [{ request = \"WS /chat\" }, { send = \"hello\", wait = \"body == 'hello'\" }]`");
+        }
+        self.apply_to_step(request, table, diagnostics)
+    }
+
+    /// Adds the headers and body to the `request` of a step.
+    pub(super) fn apply_to_step(
         &self,
         request: Option<&Request>,
         table: &Reader,
@@ -74,6 +90,12 @@ impl Content {
             table.refuse(
                 &keys,
                 "it only applies to HTTP: write the whole command in `request`",
+                diagnostics,
+            );
+        } else if request.opens_websocket() {
+            table.refuse(
+                &BODIES,
+                "a handshake has no body; a later step has `send`",
                 diagnostics,
             );
         } else if is_grpc {

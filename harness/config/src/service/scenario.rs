@@ -12,6 +12,7 @@ mod stream;
 #[cfg(test)]
 mod tests;
 mod values;
+mod websocket;
 
 use std::ops::{Not, Range};
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub(super) use read::{KEYS, LoadLevelKeys, read};
 pub use stream::Stream;
 pub(crate) use values::Addressed;
 pub use values::Millionths;
+pub use websocket::Listener;
 
 /// The steps of a load. They have the same indices as its [requests](crate::RequestSpec::requests): setup, login, iteration, teardown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +62,9 @@ pub struct Scenario {
     /// After how long a login may end, if the experiment says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<Duration>,
+    /// The messages that its users listen for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listen: Option<Listener>,
     /// The load's headers. Its requests have them already; its read-backs get them too.
     pub headers: Vec<(String, Template)>,
     /// The variables that a read-back can use, because they are certain to be set after every step with an [`Effect`].
@@ -88,6 +93,12 @@ pub struct Step {
     /// Where its response ends, if that is a stream of events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<Stream>,
+    /// The condition that makes a message on the WebSocket its response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Check>,
+    /// If it opens a WebSocket: the heartbeats of the application, each with its answer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub answers: Vec<(String, String)>,
     /// The most redirects to follow. Overrides the target's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redirects: Option<u8>,

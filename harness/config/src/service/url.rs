@@ -15,7 +15,7 @@ const NO_DEFAULT_PORT: u16 = 0;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Url {
-    /// The name of its scheme; none for HTTP and gRPC.
+    /// The name of its scheme; none for HTTP, WebSocket and gRPC.
     pub scheme: Option<String>,
     /// Whether it is `https`.
     pub secure: bool,
@@ -69,12 +69,12 @@ impl Url {
         let other_scheme = other_scheme.filter(|(name, _)| uri.scheme_str() == Some(name));
         let secure = match uri.scheme_str() {
             _ if other_scheme.is_some() => false,
-            Some("http" | "grpc") => false,
-            Some("https" | "grpcs") => true,
+            Some("http" | "grpc" | "ws") => false,
+            Some("https" | "grpcs" | "wss") => true,
             _ => {
                 return error(
                     "the scheme is not supported",
-                    "use http, https, grpc or grpcs; in an experiment file also redis, rediss, postgres or a `driver`",
+                    "use http, https, ws, wss, grpc or grpcs; in an experiment file also redis, rediss, postgres or a `driver`",
                 );
             }
         };

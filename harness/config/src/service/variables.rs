@@ -91,7 +91,16 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
                 // The user chooses the keys within these tables, so they are not keys of the file format.
                 let has_user_keys = matches!(
                     key,
-                    "capture" | "set" | "each" | "metric" | "body" | "form" | "headers" | USER_KEY
+                    "capture"
+                        | "set"
+                        | "each"
+                        | "metric"
+                        | "body"
+                        | "form"
+                        | "headers"
+                        | "send"
+                        | "answer"
+                        | USER_KEY
                 );
                 for entry in entries {
                     match (entry.key.as_str(), &entry.node.value) {
@@ -117,7 +126,7 @@ fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> VariableNames {
             }
             Value::Text { text, .. } if COUNTERS.iter().any(|name| text.contains(name)) => {
                 let names = match key {
-                    "if" | "while" | "until" | "check" => {
+                    "if" | "while" | "until" | "check" | "wait" => {
                         Check::try_from(text.clone()).map(|check| check.names())
                     }
                     _ => Template::parse(text).map(|template| template.names().cloned().collect()),
@@ -190,7 +199,7 @@ pub(super) fn condition(
 
 /// Reports the variables that the request of `table` uses, and that are not among `already_set`.
 pub(crate) fn require_in_request(table: &Reader, already_set: &[String], diagnostics: &mut Diagnostics) {
-    for key in ["request", "headers", "body", "form", "multipart"] {
+    for key in ["request", "headers", "body", "form", "multipart", "send"] {
         require_in_templates(table.node(key), table, already_set, diagnostics);
     }
 }

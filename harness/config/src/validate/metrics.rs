@@ -163,6 +163,17 @@ fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str>
     if models.any(|model| model.detects(metric)) {
         return None;
     }
+    let mut listeners = service
+        .loads
+        .iter()
+        .filter_map(|spec| spec.scenario.as_ref()?.listen.as_ref());
+    if listeners.any(|listener| match metric {
+        Metric::Lost => listener.loses_none,
+        Metric::Duplicated => listener.duplicates_none,
+        _ => metric == Metric::DeliveryTime,
+    }) {
+        return None;
+    }
     let all_have_models = !service.loads.is_empty() && service.loads.iter().all(|spec| spec.model.is_some());
     match metric {
         Metric::Lost | Metric::Wrong | Metric::Duplicated | Metric::Conflicting if all_have_models => {
@@ -174,6 +185,7 @@ fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str>
         Metric::Duplicated if read_backs().all(|after| after.count.is_none()) => {
             Some("add `count` to a [[check]] with `when = \"after\"`, or leave this out")
         }
+        Metric::DeliveryTime => Some("add a load with `listen`"),
         Metric::Conflicting => Some("add a load with `model = \"register\"`, or leave this out"),
         _ => None,
     }

@@ -240,6 +240,7 @@ fn can_be_narrowed_by(key: &str, metric: Metric) -> bool {
         | M::Iterations
         | M::IterationDuration
         | M::GroupDuration
+        | M::DeliveryTime
         | M::TimeToVisible => key == "load",
         _ if let Some((_, kind)) = metric.as_custom() => kind != tally_history::Custom::Scraped,
         _ => (metric.is_safety() && key == "load") || (metric.is_request_count() && key != "status"),

@@ -3,6 +3,7 @@
 //! Both are stored as rows, in the format of requests, so that they can be queried by window and by load. The `tag` of
 //! a row says whether it is an iteration or a sample, and of which metric.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::classes::ClassMatch;
@@ -10,6 +11,7 @@ use super::rows::Rows;
 use super::values::Values;
 use super::{Analysis, LAST_SECOND, SECOND};
 use crate::contract::Contract;
+use crate::delivery::{DELIVERY_SAMPLE, Deliveries};
 use crate::iteration::{Ending, Iteration};
 use crate::metric::{Function, Metric};
 use crate::op::{RequestRecord, STREAM_SAMPLES, group_sample};
@@ -29,6 +31,9 @@ pub(super) struct Users {
     /// The name of each metric and whether it is a duration: first the custom metrics, sorted, then those of streams.
     metrics: Vec<(String, bool)>,
     loads: Vec<Activity>,
+    deliveries: Deliveries,
+    /// The class of a request on each listening socket, for the rows of its deliveries.
+    socket_classes: BTreeMap<u32, u32>,
     /// When the last iteration ended.
     pub(super) end: u64,
 }
@@ -70,6 +75,9 @@ impl Users {
             .collect();
         metrics.sort();
         metrics.dedup();
+        if contract.loads.iter().any(|load| load.listening.is_some()) {
+            metrics.push((DELIVERY_SAMPLE.to_owned(), true));
+        }
         metrics.extend(STREAM_SAMPLES.map(|(name, is_duration)| (name.to_owned(), is_duration)));
         // A tag is one byte, and its highest value is taken.
         metrics.truncate(ITERATION_TAG.into());
@@ -77,6 +85,8 @@ impl Users {
             rows: Rows::new(directory),
             metrics,
             loads: vec![Activity::default(); contract.loads.len()],
+            deliveries: Deliveries::new(contract),
+            socket_classes: BTreeMap::new(),
             end: 0,
         }
     }
@@ -120,8 +130,35 @@ impl Users {
             .ok()
     }
 
+    /// Adds a sample for each first delivery, which counts when its message was due. That needs the whole history.
+    pub(super) fn finish(&mut self, contract: &Contract) {
+        let mut deliveries = std::mem::take(&mut self.deliveries);
+        deliveries.finish();
+        for (number, class) in std::mem::take(&mut self.socket_classes) {
+            let load = contract.loads.get(usize::from(deliveries.sockets[&number].load));
+            let listening = load.and_then(|load| load.listening.as_ref());
+            let (Some(listening), Some(tag)) = (listening, self.tag(DELIVERY_SAMPLE)) else {
+                continue;
+            };
+            let mut seen = BTreeSet::new();
+            for (_, message, at) in deliveries
+                .live(number, listening)
+                .filter(|(id, ..)| seen.insert(*id))
+            {
+                let time = at.saturating_sub(message.intended) as f64;
+                self.rows
+                    .push(Row::sample(message.intended, class, tag, End::Answered, time));
+            }
+        }
+        self.rows.close_chunk();
+    }
+
     /// Records the samples of a request and the iteration that it ends, if any. The request is counted at the time `at`.
-    pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
+    pub(super) fn add(&mut self, record @ RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
+        self.deliveries.add(record);
+        if let Some(socket) = done.messages.as_ref().and_then(|messages| messages.socket) {
+            self.socket_classes.entry(socket).or_insert(class);
+        }
         for (name, value) in &done.samples {
             if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
                 // `at` is later than the due time if a fault caught the stream. A first event that had arrived by then
@@ -166,6 +203,7 @@ impl Analysis {
     ) -> Option<f64> {
         let tag = match metric {
             Metric::FirstEvent | Metric::EventGap => self.users.tag(&format!("stream.{}", metric.name()))?,
+            Metric::DeliveryTime => self.users.tag(DELIVERY_SAMPLE)?,
             Metric::GroupDuration => self.users.tag(&group_sample(selection.step()?))?,
             _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
             _ => ITERATION_TAG,

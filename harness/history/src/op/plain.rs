@@ -58,6 +58,7 @@ impl RequestRecord {
             ref samples,
             elsewhere: false,
             is_deterministic: false,
+            messages: None,
         } = self.done
         else {
             return false;

@@ -79,6 +79,9 @@ struct Stored<'a> {
     /// The samples of custom metrics and of a stream (`stream.events`, `stream.first_event`, `stream.event_gap`), and the duration of a group (`group.NAME`), as pairs of name and value.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     samples: Cow<'a, [(String, serde_json::Number)]>,
+    /// For a sender or a listener: the number in the `{{ id }}` that it `sent`; the `socket` that it used, by the number of its handshake; whether it `is_answered` there; and what it has `heard` since the last request, as pairs of such a number and a time. `is_cut` says that more arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    messages: Option<Cow<'a, super::Messages>>,
     /// It went to another origin than the target.
     #[serde(default, skip_serializing_if = "Not::not")]
     elsewhere: bool,
@@ -97,7 +100,7 @@ struct Stored<'a> {
     /// For a response that is no success: whether it passed each of its checks in `contract.json`, or `null` if that was not evaluated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Option<bool>>,
-    /// It was denied after a fault or a stated lifetime may have ended its login.
+    /// It was denied after a fault or a stated lifetime may have ended its login, or it found its WebSocket cut by an earlier fault.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
     /// Only in runs of earlier releases, for a load with `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.
@@ -237,6 +240,7 @@ impl Serialize for RequestRecord {
             unconfirmed: done.unconfirmed,
             iteration: done.iteration,
             samples: Cow::from(&done.samples),
+            messages: done.messages.as_deref().map(Cow::Borrowed),
             elsewhere: done.elsewhere,
             deterministic: done.is_deterministic,
             owed: done.needs_read_back,
@@ -315,6 +319,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 too_slow: stored.too_slow,
                 iteration: stored.iteration,
                 samples: stored.samples.into_owned(),
+                messages: stored.messages.map(|messages| Box::new(messages.into_owned())),
                 elsewhere: stored.elsewhere,
                 is_deterministic: stored.deterministic,
                 session_expired: stored.session_expired,

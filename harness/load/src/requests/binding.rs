@@ -13,6 +13,7 @@ use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
 use super::marks::Sources;
+use super::websockets::SocketUses;
 use super::{BoundLoad, BoundLoads, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions, steps};
 use crate::body_files::searchable;
 use crate::inputs::{self, Input};
@@ -67,6 +68,7 @@ impl BoundLoads {
             let mut bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
             if let Some(scenario) = &mut bound.scenario {
                 scenario.timed_groups = experiment.timed_groups(&load.name);
+                scenario.socket_uses = SocketUses::new(experiment, service, index, &scenario.spec, tag);
             }
 
             let is_closed_loop_of_users = bound.has_users && load.pattern.max_users().is_some();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tally_config::{Experiment, Scenario, Service};
 use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
 
-use super::{checks, tolerances};
+use super::{checks, tolerances, websockets};
 
 /// What the checkers have to examine of each load.
 pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
@@ -49,6 +49,11 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
                 ),
             }),
             reads_keys: false,
+            listening: (spec
+                .scenario
+                .as_ref()
+                .and_then(|scenario| scenario.listen.as_ref()))
+            .and_then(|listener| websockets::contract(listener, experiment, service)),
             read_backs: service
                 .checks_of(&load.name, true)
                 .map(|check| read_back_contract(check, service))

@@ -33,6 +33,9 @@ pub(crate) struct Session {
     pub(crate) draw: u64,
     /// The samples of custom metrics, by name, that were taken since the latest response and are not yet recorded.
     pub(crate) samples: Vec<(String, serde_json::Number)>,
+    /// None until a step opens one.
+    #[serde(skip)]
+    pub(crate) websocket: Option<Box<tally_clients::WebSocket>>,
 }
 
 impl Session {

@@ -22,6 +22,7 @@ use super::marks::Sources;
 use super::origins;
 use super::program::{Instruction, Program};
 use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
+use super::websockets::SocketUses;
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::body_files::searchable;
 use crate::credential_names::is_credential_name;
@@ -43,6 +44,8 @@ pub(crate) struct BoundStep {
     pub(crate) metrics: Vec<(String, BoundCheck)>,
     /// The index of each captured variable, and the expression that extracts its value.
     pub(crate) captures: Vec<(usize, BoundCheck)>,
+    /// The condition that makes a message on the WebSocket its response.
+    pub(crate) wait: Option<BoundCheck>,
     /// It sets a variable that a read-back compares.
     pub(crate) sets_compared_variable: bool,
     /// Its request has a key that the service assigned, so it addresses an item that exists.
@@ -125,6 +128,7 @@ impl BoundStep {
             captures: captures.collect::<Result<_, ParseError>>()?,
             set: bind_assignments(&step.set, scope)?,
             metrics: metrics.collect::<Result<_, ParseError>>()?,
+            wait: step.wait.as_ref().map(|wait| wait.bind(scope)).transpose()?,
             sets_compared_variable: false,
             sends_key: false,
             compared_in_request: Vec::new(),
@@ -189,6 +193,7 @@ pub(crate) struct BoundScenario {
     pub(crate) program: Program,
     /// The groups whose passes are timed.
     pub(crate) timed_groups: Vec<Group>,
+    pub(crate) socket_uses: SocketUses,
     /// The variables that steps follow as URLs.
     pub(crate) url_variables: Vec<usize>,
     /// The variables of [`COUNTERS`], as far as they are used.
@@ -520,6 +525,7 @@ impl BoundScenario {
             secret_columns: secret_columns(&scope.columns, &definition),
             key_variables: key,
             mark_variables: Vec::new(),
+            socket_uses: SocketUses::default(),
             blank_session: Session {
                 variables: vec![Cell::empty(CellType::Unset); scope.variables.len()],
                 draw,

@@ -628,6 +628,12 @@ impl<'a> Steps<'a> {
             });
         }
 
+        if done.cause == Some(Cause::Timeout)
+            && let (Some(wait), Some(reason)) = (&step.wait, &mut done.reason)
+        {
+            *reason += &format!("; no message met `{}`", wait.text());
+        }
+
         if step.captures.is_empty() {
             return (done, Vec::new());
         }

@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Exchange, Hop, LoadError, Loop, Options, RetryPolicy, Script};
+use tally_clients::{
+    Control, Exchange, Hop, LoadError, Loop, Options, Response, RetryPolicy, Script, WebSocket,
+};
 use tally_core::Context;
 use tally_trial::TrialError;
 
@@ -139,7 +141,9 @@ struct UntimedUser {
 }
 
 impl UntimedUser {
-    fn into_result(self) -> Result<Session, String> {
+    fn into_result(mut self) -> Result<Session, String> {
+        // Nobody would read from it, which can hold a server up.
+        self.session.websocket = None;
         self.failure.map_or(Ok(self.session), Err)
     }
 }
@@ -253,10 +257,25 @@ impl Script for Sequence<'_> {
             let step = state.pending_steps.start;
             self.steps
                 .assign(&self.steps.scenario.steps[step].set, &mut state.session);
+            self.steps.prepare_websocket(step, &mut state.session);
             state.origin = self.steps.write(step, &state.session, bytes);
         }
         // These requests are not recorded, so they need no number.
         0
+    }
+
+    fn has_websockets(&self) -> bool {
+        self.steps.has_websockets()
+    }
+
+    fn websocket(&mut self, user: u32) -> Option<&mut WebSocket> {
+        self.users[user as usize].session.websocket.as_deref_mut()
+    }
+
+    fn is_awaited(&self, user: u32, message: &Response) -> bool {
+        let state = &self.users[user as usize];
+        self.steps
+            .is_awaited(state.pending_steps.start, &state.session, message)
     }
 
     fn on_redirect(&mut self, user: u32, hop: Hop<'_>) {

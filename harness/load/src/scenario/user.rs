@@ -19,6 +19,7 @@ use self::renewal::Renewal;
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::groups::{Passes, Sequel};
 use super::step::Steps;
+use super::websocket::SocketLife;
 use crate::jars::Jars;
 use crate::requests::{Session, Version};
 use crate::users::{LANES, Next, Start, Turn};
@@ -29,6 +30,7 @@ pub(super) struct User {
     /// Whether it has a login that has not been denied.
     is_logged_in: bool,
     lifetime: Lifetime,
+    pub(super) socket: SocketLife,
     /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.
     unexcused_denial: Option<(usize, Duration)>,
     pub(super) iterations: u32,
@@ -88,6 +90,7 @@ impl User {
             session: steps.new_session(),
             is_logged_in: false,
             lifetime: Lifetime::default(),
+            socket: SocketLife::default(),
             unexcused_denial: None,
             iterations: 0,
             first_turn,
@@ -104,6 +107,13 @@ impl User {
         }
         for variable in &scenario.program.condition_variables {
             session.variables[*variable] = Cell::empty(CellType::Unset);
+        }
+
+        if let Some(own) = &mut session.websocket {
+            // An earlier iteration's messages answer nothing of this one.
+            own.forget_messages();
+            self.is_logged_in &=
+                own.was_opened() || !scenario.socket_uses.is_opened_in(scenario.spec.login.clone());
         }
 
         steps.set_counters(
@@ -138,6 +148,25 @@ impl User {
         steps.act_as_user(&mut self.session, self.first_turn.global_user);
         self.lifetime.restart();
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login_start, self.session.draw));
+    }
+
+    /// Notes what `step` did on the WebSocket, or sent to listeners.
+    pub(super) fn note_websocket(
+        &mut self,
+        steps: Steps<'_>,
+        step: usize,
+        exchange: &Exchange,
+        done: &mut Completion,
+    ) {
+        let message = self.first_turn.position.n;
+        if self
+            .socket
+            .note(steps, (step, message), &mut self.session, exchange, done)
+            && self.iteration.login.is_none()
+        {
+            // With `on_failure = "continue"`, the iteration goes on after a new login.
+            self.is_logged_in &= done.outcome == Outcome::Ok;
+        }
     }
 
     /// Runs up to the next request, from the login on into the steps.

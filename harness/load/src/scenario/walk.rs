@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_clients::{Exchange, Hop, Script, StreamEnd};
+use tally_clients::{Exchange, Hop, Response, Script, StreamEnd, WebSocket};
 use tally_config::{Effect, REHEARSED_REQUESTS};
 use tally_core::Context;
 use tally_history::{Op, RequestRecord};
@@ -65,6 +65,22 @@ impl<'a> Walk<'a> {
     ) -> Result<Option<Session>, TrialError> {
         let mut session = steps.new_session();
         steps.act_as_user(&mut session, user);
+        let logged_in = Self::take_login(steps, session, load, transport, cx, record)?;
+        // Nobody would read from its WebSocket, which can hold a server up.
+        Ok(logged_in.map(|session| Session {
+            websocket: None,
+            ..session
+        }))
+    }
+
+    fn take_login(
+        steps: Steps<'a>,
+        session: Session,
+        load: u16,
+        transport: &dyn Transport,
+        cx: &dyn Context,
+        record: &mut dyn FnMut(RequestRecord),
+    ) -> Result<Option<Session>, TrialError> {
         let cursor = Cursor::new(steps.scenario.program.login_start, session.draw);
         let mut walk = Self::new(steps, session, cursor);
         for _ in 0..REHEARSED_REQUESTS {
@@ -167,10 +183,30 @@ impl<'a> Walk<'a> {
 
         match self.ready_steps.next() {
             Some(step) if !cx.is_cancelled() => {
+                self.open_lasting_websocket(step, transport, cx);
                 steps.assign(&steps.scenario.steps[step].set, &mut self.session);
                 Place::Step(step)
             }
             _ => Place::Stuck,
+        }
+    }
+
+    /// Logs in once more if `step` belongs to an iteration that needs the WebSocket of the login, which no copy of a session has.
+    /// If that fails, so does the step that uses it.
+    fn open_lasting_websocket(&mut self, step: usize, transport: &dyn Transport, cx: &dyn Context) {
+        let (steps, login) = (self.steps, &self.steps.scenario.spec.login);
+        let is_missing = self
+            .session
+            .websocket
+            .as_ref()
+            .is_none_or(|own| !own.was_opened());
+        if is_missing && step >= login.end && steps.scenario.socket_uses.is_opened_in(login.clone()) {
+            let mut session = self.session.clone();
+            steps.act_as_user(&mut session, self.session.row as u32);
+            if let Ok(Some(mut again)) = Self::take_login(steps, session, 0, transport, cx, &mut drop) {
+                self.adopt_login(&again);
+                self.session.websocket = again.websocket.take();
+            }
         }
     }
 
@@ -258,8 +294,21 @@ impl Script for OneStep<'_> {
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         self.is_sent = true;
+        self.steps.prepare_websocket(self.step, self.session);
         self.origin = self.steps.write(self.step, self.session, bytes);
         0 // the number of the only request
+    }
+
+    fn has_websockets(&self) -> bool {
+        self.steps.has_websockets()
+    }
+
+    fn websocket(&mut self, _user: u32) -> Option<&mut WebSocket> {
+        self.session.websocket.as_deref_mut()
+    }
+
+    fn is_awaited(&self, _user: u32, message: &Response) -> bool {
+        self.steps.is_awaited(self.step, self.session, message)
     }
 
     fn on_redirect(&mut self, _user: u32, hop: Hop<'_>) {

@@ -102,6 +102,24 @@ pub(crate) trait Behavior: Send {
     /// Appends the request, which is due now, and returns its [upload](tally_clients::Source::write_sharing).
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) -> Vec<Bytes>;
 
+    /// See [`Script::has_websockets`](tally_clients::Script::has_websockets).
+    fn has_websockets(&self) -> bool {
+        false
+    }
+
+    /// The WebSocket of a user, once it has one.
+    fn websocket(&mut self, _user: u32) -> Option<&mut tally_clients::WebSocket> {
+        None
+    }
+
+    /// Whether `message` is the one that the user's current request waits for.
+    fn is_awaited(&self, _user: u32, _message: &Response) -> bool {
+        true
+    }
+
+    /// The user of a closed loop has finished, or waits for a later stage.
+    fn leave(&mut self, _user: u32) {}
+
     /// How many further lanes begin with the request that was just written.
     fn fork(&mut self, _user: u32) -> u32 {
         0

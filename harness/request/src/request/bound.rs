@@ -333,6 +333,25 @@ impl BoundRequest {
         upload
     }
 
+    /// Appends a [use of a WebSocket](super::Request::on_websocket): its verb, an empty line and its message.
+    pub fn write_message(&self, values: &Values<'_>, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.method.name().as_bytes());
+        out.extend_from_slice(b"\r\n\r\n");
+        let file = match &self.row_files {
+            Some(files) => files.choose(values).map(|(_, content)| content),
+            None => self.binary.as_ref(),
+        };
+        if let Some(file) = file {
+            out.extend_from_slice(file.bytes());
+        } else if let Some(body) = &self.body {
+            let mut text = HEAD_BUFFER.take();
+            text.clear();
+            body.write(values, &mut text);
+            out.extend_from_slice(text.as_bytes());
+            HEAD_BUFFER.set(text);
+        }
+    }
+
     /// Appends the request line, and the headers that do not depend on the body.
     fn write_head(&self, values: &Values<'_>, head: &mut String) -> Result<(), ParseError> {
         head.push_str(self.method.name());

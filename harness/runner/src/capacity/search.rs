@@ -175,7 +175,7 @@ mod tests {
             };
             match next(&[held], &[800, 600], 50, &(2..=20_000)) {
                 Next::Run { rate, .. } => rate,
-                done => panic!("{done:?}"),
+                done @ Next::Done { .. } => panic!("{done:?}"),
             }
         };
         assert_eq!([200, 500, 600, 800].map(after), [400, 600, 800, 1_600]);

@@ -79,6 +79,7 @@ mod tests {
                 Metric::GroupDuration,
                 Metric::FirstEvent,
                 Metric::EventGap,
+                Metric::DeliveryTime,
                 Metric::TimeToVisible,
             ]
             .contains(metric);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tally_request::Check;
 
 use super::values::{Addressed, Conditions, Millionths};
+use super::websocket::{Listen, WebSocketKeys};
 use super::{Effect, Repeat, Stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
@@ -52,6 +53,8 @@ keys! {
         set: Vec<Variable<Structured>> = Kind::Values;
         /// What follows a failed step. Default: `stop`.
         on_failure: Option<OnFailure>;
+        /// The users [listen](../guides/websockets.md#check-delivery) on their WebSockets for the messages of a load: `listen.to = "chat"`.
+        listen: Option<Table<Listen>>;
     }
 
     pub(crate) struct EntryKeys in "[[load.steps]]" {
@@ -95,7 +98,7 @@ keys! {
         "url" | "path" | "method" | "get" | "post" => "put the method and path in `request`: `request = \"POST /orders\"`",
         "json" => "use `body`: `body = { key = \"{{ id }}\" }`",
         "query" | "params" | "qs" => "put the query in `request`: `GET /search?q={{ row.word }}`",
-        "sleep" | "pause" | "wait" => "use `think`",
+        "sleep" | "pause" => "use `think`",
         "loop" | "count" | "times" | "during" => "use `repeat`",
         "for" | "foreach" | "for_each" | "over" => "use `each.NAME`",
         "when" | "ifTrue" => "use `if`",
@@ -104,10 +107,12 @@ keys! {
     }
 
     pub(crate) struct StepKeys in "[[load.steps]]" {
-        /// The request: `GET /items/{{ item }}`. A whole URL, or a captured one, sends it to another server.
+        /// The request: `GET /items/{{ item }}`. A whole URL, or a captured one, sends it to another server. `WS /chat` opens the user's [WebSocket](../guides/websockets.md).
         request: Option<Addressed>;
         /// Its headers and body.
         content: Flat<Content>;
+        /// What it does on the user's WebSocket, instead of `request`.
+        websocket: Flat<WebSocketKeys>;
         /// Its checks and metrics.
         response: Flat<ResponseKeys>;
         /// Variables that are taken from the response: `capture.item = "json('$.id')"`, or `header(...)`, `cookie(...)`, `regex(...)`.

@@ -11,7 +11,8 @@ use std::ops::Range;
 use tally_request::{Check, Request, Template};
 
 use super::keys::{EntryKeys, OnFailure, ResponseKeys, Sampled, ScenarioKeys, Steps, Variable};
-use super::{Addressed, Branch, Capture, Effect, Flow, Scenario, Step, flow, stream};
+use super::websocket::USES;
+use super::{Addressed, Branch, Capture, Effect, Flow, Listener, Scenario, Step, flow, stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{Reader, Table};
@@ -24,7 +25,8 @@ use crate::service::variables::{
 };
 
 /// The keys that make a load a scenario.
-pub(crate) const KEYS: [&str; 8] = [
+pub(crate) const KEYS: [&str; 9] = [
+    "listen",
     "stream",
     "steps",
     "login",
@@ -82,6 +84,7 @@ pub(crate) fn read(
             logs_in_once: !keys.relogin,
             session: keys.session,
             declares_id: declares_id(load),
+            listen: keys.listen.as_ref().map(Listener::of),
             ..Scenario::default()
         },
         requests: Vec::new(),
@@ -89,6 +92,7 @@ pub(crate) fn read(
         possibly_set: BTreeSet::new(),
         header_variables: BTreeSet::new(),
         has_sent: false,
+        has_websocket: false,
         inherited: Inherited::default(),
         target,
         load,
@@ -158,6 +162,8 @@ struct Builder<'a> {
     header_variables: BTreeSet<String>,
     /// Whether a request has certainly been sent by this point.
     has_sent: bool,
+    /// Whether some step up to this point opens a WebSocket that is still the user's.
+    has_websocket: bool,
     inherited: Inherited,
     target: Option<&'a Url>,
     load: &'a Reader,
@@ -170,6 +176,7 @@ impl Builder<'_> {
         let tables = steps.map_or(&[][..], |steps| &steps.0);
         let start = self.requests.len();
         self.has_sent = false;
+        self.has_websocket = false;
         let flow = (1..).zip(tables).map(|(number, table)| {
             let name = if tables.len() == 1 {
                 key.to_owned()
@@ -204,7 +211,7 @@ impl Builder<'_> {
                 tolerate: None,
                 ..self.step_with_checks(load_keys.response, load_keys.request, load)
             };
-            self.push_step(step, load_keys.request, load_keys.content, load);
+            self.push_step(step, load_keys.request, None, load_keys.content, load);
             self.scenario
                 .flow
                 .push(vec![Branch::plain(start..self.requests.len())]);
@@ -325,7 +332,7 @@ impl Builder<'_> {
     fn step_with_checks(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
         let is_grpc = request.is_some_and(|addressed| addressed.request.is_grpc());
         require_in_conditions(
-            &["check", "capture"],
+            &["check", "capture", "wait"],
             table,
             &self.certainly_set,
             self.diagnostics,
@@ -360,6 +367,41 @@ impl Builder<'_> {
             table.refuse(&["redirects"], "it only applies to HTTP", self.diagnostics);
         }
 
+        let opens = (keys.request.as_ref()).is_some_and(|addressed| addressed.request.opens_websocket());
+        let websocket = &keys.websocket.0;
+        let answers = websocket.answers(opens, table, self.diagnostics);
+        let on_websocket = (USES.iter().find(|key| table.has(key))).map(|key| {
+            if !self.has_websocket && !opens {
+                table
+                    .invalid(key, "F0461", "no step before this one opens a WebSocket", self.diagnostics)
+                    .label("needs one")
+                    .help("add `{ request = \"WS /path\" }` before it, or to `login` to keep it between iterations; a pause is `think`");
+            }
+            websocket.request(table, self.diagnostics)
+        });
+        if on_websocket.is_none() {
+            table.no_effect(&["binary"], "without `send`", "remove it", self.diagnostics);
+        }
+        if opens {
+            table.no_effect(
+                &["stream", "redirects", "effect"],
+                "in a handshake",
+                "remove it",
+                self.diagnostics,
+            );
+            self.has_websocket = true;
+        }
+        if (opens || on_websocket.is_some()) && self.inherited.is_parallel {
+            self.diagnostics
+                .at(
+                    &table.place,
+                    "F0210",
+                    "a user does one thing at a time on its WebSocket",
+                )
+                .label("in a parallel group")
+                .help("move this step out of the group");
+        }
+
         let default_name = || format!("step-{}", self.requests.len() + 1 - self.scenario.login.end);
         let captures = keys.capture.iter().map(|capture| Capture {
             name: capture.name.clone(),
@@ -371,7 +413,11 @@ impl Builder<'_> {
             captures: captures.collect(),
             think: table.keys.think,
             effect: keys.effect,
-            redirects: keys.redirects,
+            // As in a browser, a handshake follows no redirect.
+            redirects: if opens { Some(0) } else { keys.redirects },
+            wait: (websocket.wait.as_ref())
+                .and_then(|(text, node)| condition(text, node, table, false, self.diagnostics)),
+            answers,
             continues: self.inherited.continues,
             is_optional: self.inherited.is_optional,
             ..self.step_with_checks(&keys.response.0, keys.request.as_ref(), table)
@@ -382,13 +428,20 @@ impl Builder<'_> {
             let help = "a read-back needs the order of the writes: send them one after another";
             table.no_effect(&["effect"], "with `parallel`", help, self.diagnostics);
         }
-        self.push_step(step, keys.request.as_ref(), &keys.content.0, table);
+        self.push_step(step, keys.request.as_ref(), on_websocket, &keys.content.0, table);
         // Checked last, because a metric may use what its own step captures.
         require_in_conditions(&["metric"], table, &self.certainly_set, self.diagnostics);
     }
 
-    /// Appends a step and its request, and marks the variables that it captures as set.
-    fn push_step(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
+    /// Appends a step with its `request`, or with what it does `on_websocket`, and marks the variables that it captures as set.
+    fn push_step(
+        &mut self,
+        mut step: Step,
+        request: Option<&Addressed>,
+        on_websocket: Option<Request>,
+        content: &Content,
+        table: &Reader,
+    ) {
         let scenario = &mut self.scenario;
         let diagnostics = &mut *self.diagnostics;
         self.has_sent = true;
@@ -404,7 +457,7 @@ impl Builder<'_> {
             );
             step.effect = None;
         }
-        if !table.has("request") {
+        if !table.has("request") && on_websocket.is_none() {
             return table.report_incomplete(
                 "`request` is missing",
                 "add `request = \"GET /\"`: the method and path to send",
@@ -419,7 +472,7 @@ impl Builder<'_> {
                 .help("split it into several loads");
         }
 
-        if content.body_file.is_some() {
+        if content.body_file.is_some() || table.has("send_file") {
             step.file_variables = self.certainly_set.join(" ");
         }
         require_in_request(table, &self.certainly_set, diagnostics);
@@ -432,13 +485,13 @@ impl Builder<'_> {
                 self.header_variables.insert(name.clone());
             }
         }
-        let request =
-            content.apply_to_request(request.map(|addressed| &addressed.request), table, diagnostics);
+        let request = content.apply_to_step(request.map(|addressed| &addressed.request), table, diagnostics);
         // Another server does not get the load's headers, because they may hold the target's credentials.
         let request = request.map(|request| match step.origin {
             Some(_) => request,
             None => scenario.with_headers(&request, &self.certainly_set),
         });
+        let request = request.or(on_websocket);
         self.certainly_set
             .extend(step.captures.iter().map(|capture| capture.name.clone()));
         // A read-back may use only the variables that are set after every step with an effect.

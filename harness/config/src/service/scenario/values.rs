@@ -101,7 +101,7 @@ impl FromValue for Addressed {
                 .chars()
                 .all(|c| c.is_ascii_alphabetic())
         };
-        let origin_start = ["http://", "https://"]
+        let origin_start = ["http://", "https://", "ws://", "wss://"]
             .iter()
             .find_map(|scheme| text.find(scheme).filter(follows_method));
         let is_http = field.parent.scheme.is_none();

@@ -52,6 +52,7 @@ impl User {
         if !iteration.renewal.sends_again(step) {
             steps.assign(&steps.scenario.steps[step].set, session);
         }
+        steps.prepare_websocket(step, session);
         let mut upload = Vec::new();
         if iteration.stuck_reason.is_none() {
             (iteration.origins[lane], upload) = steps.write_sharing(step, session, out);

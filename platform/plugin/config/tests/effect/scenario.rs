@@ -67,6 +67,24 @@ const LOAD: &[(&str, &str)] = &[
     ("stages.rate", "request = '/', stages = [{ for = '1s', rate = '#/s' }]"),
 ];
 
+/// A key of a step on a WebSocket or of `listen`, and two ways to write what follows the handshake.
+#[rustfmt::skip]
+const WEBSOCKET: &[(&str, &str, &str)] = &[
+    ("steps.send", "{ send = '1' }]", "{ send = '2' }]"),
+    ("steps.send_file", "{ send_file = '1' }]", "{ send_file = '2' }]"),
+    ("steps.binary", "{ send = '1' }]", "{ send = '1', binary = true }]"),
+    ("steps.wait", "{ wait = 'size > 1' }]", "{ wait = 'size > 2' }]"),
+    ("steps.ping", "]", "{ ping = true }]"),
+    ("steps.close", "{ ping = true }]", "{ close = true }]"),
+    ("steps.answer", "{ request = 'WS /' }]", "{ request = 'WS /', answer = ['2', '3'] }]"),
+    ("listen", "{ send = '{{ id }}' }]", "{ send = '{{ id }}' }], listen.to = 'l'"),
+    ("listen.to", "{ send = '{{ id }}' }], listen.to = 'l'", "{ send = '{{ id }}' }], listen.to = 'l.step-2'"),
+    ("listen.delivery", "{ send = '{{ id }}' }], listen.to = 'l'", "{ send = '{{ id }}' }], listen = { to = 'l', delivery = 'at-most-once' }"),
+    ("listen.fifo", "{ send = '{{ id }}' }], listen.to = 'l'", "{ send = '{{ id }}' }], listen = { to = 'l', fifo = true }"),
+    ("listen.within", "{ send = '{{ id }}' }], listen.to = 'l'", "{ send = '{{ id }}' }], listen = { to = 'l', within = '1s' }"),
+    ("listen.containing", "{ send = '{{ id }}' }], listen.to = 'l'", "{ send = '{{ id }}' }], listen = { to = 'l', containing = 'a' }"),
+];
+
 fn file(load: &str) -> String {
     let check = "check = [{ name = 'c', when = 'after', request = '/{{ id }}', that = 'body' }]";
     let check = if load.contains("effect") { check } else { "" };
@@ -107,6 +125,11 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
         ),
     ] {
         let [one, other] = values.map(|value| file(&format!("users = 1, {}", load.replace('#', value))));
+        rows.push((format!("load.{key}"), one, other));
+    }
+    for (key, one, other) in WEBSOCKET {
+        let [one, other] =
+            [one, other].map(|rest| file(&format!("users = 1, steps = [{{ request = 'WS /' }}, {rest}")));
         rows.push((format!("load.{key}"), one, other));
     }
     for (key, load) in LOAD {
