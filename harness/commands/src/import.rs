@@ -1,5 +1,7 @@
-//! `tally import FILE`: makes an experiment file from requests of a browser or of curl, or from a recorded trace.
+//! `tally import FILE`: makes an experiment file from an API description, requests of a browser or of curl, or a trace.
 
+mod description;
+mod download;
 mod requests;
 mod secrets;
 mod steps;
@@ -11,7 +13,7 @@ use std::time::Duration;
 
 use crate::overwrite;
 use clap::{ArgMatches, Args};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, TracePart, read_trace};
 
@@ -21,27 +23,37 @@ use tally_secrets::gate::{self, Content};
 /// The flags of `tally import`.
 #[derive(Debug, Args)]
 pub(crate) struct Import {
-    /// A HAR file, a file of curl commands, or a trace of invocations; `-` reads requests from standard input.
+    /// An OpenAPI description or its URL, a HAR file, a file of curl commands, or a trace of invocations; `-` reads all but a trace from standard input.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
     /// Trace: table of execution times of the functions.
     pub(crate) durations: Option<PathBuf>,
-    /// Request rate.
-    #[arg(
-        long,
-        value_name = "RATE",
-        default_value = "10/s",
-        help_heading = "Requests (HAR, curl)"
-    )]
-    pub(crate) rate: String,
+    /// Request rate [default: 10/s; for a description, two users for each load].
+    #[arg(long, value_name = "RATE", help_heading = "Load (OpenAPI, HAR, curl)")]
+    pub(crate) rate: Option<String>,
     /// How long the load lasts.
     #[arg(
         long = "for",
         value_name = "TIME",
         default_value = "30s",
-        help_heading = "Requests (HAR, curl)"
+        help_heading = "Load (OpenAPI, HAR, curl)"
     )]
     pub(crate) length: String,
+    /// Where the service is [default: where the description came from, or else the server that it names].
+    #[arg(long, value_name = "URL", help_heading = "OpenAPI")]
+    pub(crate) url: Option<String>,
+    /// Take only these operations: a tag, a method, or a `/path` with all below it. An id or `METHOD /path` names one, which is then sent even if it may do harm. May be repeated.
+    #[arg(long, value_name = "OPERATIONS", help_heading = "OpenAPI")]
+    pub(crate) only: Vec<String>,
+    /// Never send these operations; written like --only.
+    #[arg(long, value_name = "OPERATIONS", help_heading = "OpenAPI")]
+    pub(crate) skip: Vec<String>,
+    /// A header for every request: `Authorization: Bearer {{ env.TOKEN }}`. A credential replaces those of the description.
+    #[arg(short = 'H', long = "header", value_name = "HEADER", help_heading = "OpenAPI")]
+    pub(crate) headers: Vec<String>,
+    /// Allow the download from this remote host, and load on it. Name only hosts that you may test.
+    #[arg(long, value_name = "HOST", help_heading = "OpenAPI")]
+    pub(crate) allow_host: Vec<String>,
     /// Import only requests to this host [default: the host of the first request].
     #[arg(long, value_name = "HOST", help_heading = "Requests (HAR, curl)")]
     pub(crate) host: Option<String>,
@@ -69,6 +81,9 @@ pub(crate) struct Import {
     /// Write to this file instead of standard output.
     #[arg(long)]
     pub(crate) out: Option<PathBuf>,
+    /// OpenAPI: the command that starts the server, which the experiment then kills under load: `-- ./server --port '{{ port }}'`.
+    #[arg(last = true, value_name = "PROGRAM")]
+    pub(crate) command: Vec<String>,
 }
 
 /// The bounds of `bucket`, the seconds in which one minute of the trace is replayed.
@@ -87,14 +102,14 @@ pub(crate) fn run(args: &Import, given: &ArgMatches, output: &Output) -> Exit {
 
 fn import_trace(args: &Import, output: &Output) -> Exit {
     match experiment_from_trace(args) {
-        Ok(text) => print(args, &text, output),
+        Ok(text) => print(args, &text, Map::new(), output),
         Err(problems) => {
             let problems: Vec<String> = problems.iter().map(TableError::to_string).collect();
             for problem in &problems {
                 output.error(problem, None);
             }
             output.note(
-                "the file is neither HAR nor curl commands, so it was read as a trace of Azure Functions",
+                "the file is no description, HAR file or curl commands, so it was read as a trace of Azure Functions",
             );
             output.document(&json!({ "problems": problems }));
             Exit::BadInput
@@ -175,18 +190,21 @@ fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
         .in_file(Some(&args.file.display().to_string()))
 }
 
-fn print(args: &Import, text: &str, output: &Output) -> Exit {
+/// Prints or writes the experiment. `details` are further fields for `--json`.
+fn print(args: &Import, text: &str, mut details: Map<String, Value>, output: &Output) -> Exit {
     match &args.out {
         None => {
             output.line(text.trim_end());
-            output.document(&json!({ "experiment": text }));
+            details.insert("experiment".to_owned(), json!(text));
+            output.document(&details);
             Exit::Pass
         }
         Some(file) if overwrite::check_experiment(file, text, output).is_err() => Exit::BadInput,
         Some(file) => match gate::write_file(file, Content::Text, overwrite::sealed(text)) {
             Ok(()) => {
                 output.line(&format!("wrote {}", file.display()));
-                output.document(&json!({ "written": [file] }));
+                details.insert("written".to_owned(), json!([file]));
+                output.document(&details);
                 Exit::Pass
             }
             Err(error) => {

@@ -392,7 +392,7 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.
-fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
+pub(crate) fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
     let mut headers = Table::new();
     for flag in flags {
         let (name, value) = match (flag.split_once(':'), flag.trim_end().strip_suffix(';')) {

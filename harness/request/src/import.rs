@@ -24,12 +24,12 @@ use crate::error::ParseError;
 use crate::request::{Method, Request};
 use crate::template::Template;
 use secrets::Secrets;
-use text::Text;
 
 pub use curl::curl;
 pub use foreign::unsupported_format;
 pub use har::har;
 pub use secrets::Secret;
+pub use text::Text;
 
 /// The result of importing a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

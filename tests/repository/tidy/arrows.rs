@@ -35,7 +35,13 @@ const LAYERS: &[Layer] = &[
     ),
     Layer(
         "config",
-        &["harness/config", "harness/core", "harness/request", "workloads"],
+        &[
+            "harness/config",
+            "harness/core",
+            "harness/request",
+            "harness/openapi",
+            "workloads",
+        ],
         &["history"],
     ),
     // To the right of the history, everything is a function of the run folder.

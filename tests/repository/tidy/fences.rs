@@ -107,6 +107,7 @@ pub(crate) const PURE: &[&str] = &[
     "tally-roles",
     "tally-simulated",
     "tally-request",
+    "tally-openapi",
     "tally-config",
     "tally-workloads",
 ];

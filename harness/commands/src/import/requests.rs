@@ -1,5 +1,5 @@
-//! Makes experiments from HAR files and curl commands: the requests to one host, with secrets read from the
-//! environment.
+//! Reads the source of an import, and makes experiments from HAR files and curl commands: the requests to one host, with
+//! secrets read from the environment.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ use tally_request::import::{Imported, Recorded, curl, har, is_curl, is_har, unsu
 use tally_request::{Name, Template, body_text};
 use tally_tables::{TableError, too_large};
 
-use super::{Import, secrets, written};
+use super::{Import, description, download, secrets, written};
 use crate::unused_flags::is_given;
 
 /// The largest HAR file; it may hold every response of a long recording.
@@ -31,10 +31,22 @@ const MAX_LISTED_NAMES: usize = 10;
 /// The most characters of a message, which may quote the file.
 const MAX_MESSAGE_CHARS: usize = 400;
 
-/// The text of a file of requests.
+/// The arguments that apply only to HAR files and curl commands, and only to descriptions.
+const RECORDING_FLAGS: [&str; 3] = ["host", "no_static", "secrets"];
+const DESCRIPTION_FLAGS: [&str; 6] = ["url", "only", "skip", "headers", "allow_host", "command"];
+
+/// The text of a file of requests, or of a description.
 struct Source {
     text: String,
-    is_har: bool,
+    kind: Kind,
+}
+
+#[derive(PartialEq, Eq)]
+enum Kind {
+    Har,
+    Curl,
+    /// With the origin that served it, if it was downloaded.
+    Description(Option<String>),
 }
 
 /// An imported experiment, with remarks for the user.
@@ -48,45 +60,61 @@ struct Converted {
     static_files: usize,
 }
 
-/// Makes an experiment from a file of requests; none if the file is a trace.
+/// Makes an experiment from a description or a file of requests; none if the file is a trace.
 pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Option<Exit> {
-    let converted = match read(&args.file) {
-        Ok(None) if !has_request_flags(given) => return None,
+    let has_any = |ids: &[&str]| ids.iter().any(|id| is_given(given, id));
+    let unfit = |message: &str| Err(TableError::new(message, "leave them out"));
+    let exit = match read(args) {
+        Ok(None) if !has_request_flags(given) && !has_any(&DESCRIPTION_FLAGS) => return None,
         Ok(None) => Err(TableError::new(
-            "this is neither a HAR file nor curl commands, which `--rate`, `--for`, `--host`, `--no-static` and `--secrets` are for",
+            "this is no OpenAPI description, HAR file or curl commands, which `--rate`, `--for` and the flags of these formats are for",
             "for a trace, leave them out",
         )),
-        Ok(Some(_)) if has_trace_flags(given) => Err(TableError::new(
-            "this file has requests; a second file and the flags of traces mean nothing for it",
-            "leave them out",
-        )),
-        Ok(Some(source)) => convert_source(args, &source),
+        Ok(Some(_)) if has_trace_flags(given) => {
+            unfit("this file has requests; a second file and the flags of traces mean nothing for it")
+        }
+        Ok(Some(Source {
+            kind: Kind::Description(_),
+            ..
+        })) if has_any(&RECORDING_FLAGS) => unfit(
+            "this is an OpenAPI description; `--host`, `--no-static` and `--secrets` mean nothing for it",
+        ),
+        Ok(Some(Source {
+            text,
+            kind: Kind::Description(served_by),
+        })) => description::convert(args, &text, served_by)
+            .map(|imported| description::print(args, &imported, output)),
+        Ok(Some(_)) if has_any(&DESCRIPTION_FLAGS) => unfit(
+            "`--url`, `--only`, `--skip`, `--header`, `--allow-host` and a command are for OpenAPI descriptions",
+        ),
+        Ok(Some(source)) => import_recording(args, &source, output),
         Err(problem) => Err(problem),
     };
+    Some(exit.unwrap_or_else(|mut problem| {
+        clip(&mut problem.message);
+        clip(&mut problem.help);
+        let problem = match problem.file {
+            Some(_) => problem,
+            None => problem.in_file(Some(&tally_secrets::redact(&args.file.display().to_string()))),
+        };
+        output.error(&problem.to_string(), None);
+        output.document(&json!({ "problems": [problem.to_string()] }));
+        Exit::BadInput
+    }))
+}
+
+fn import_recording(args: &Import, source: &Source, output: &Output) -> Result<Exit, TableError> {
+    let converted = convert_source(args, &source.text, source.kind == Kind::Har)?;
     // Check `--out` before writing the secrets. Their file must not exist yet, so leaving one behind would block a retry.
-    if let (Ok(converted), Some(file)) = (&converted, &args.out)
+    if let Some(file) = &args.out
         && let Err(exit) = crate::overwrite::check_experiment(file, &converted.text, output)
     {
-        return Some(exit);
+        return Ok(exit);
     }
-    let converted = converted.and_then(|converted| match &args.secrets {
-        Some(file) => secrets::write(file, &converted.imported.secrets).map(|()| converted),
-        None => Ok(converted),
-    });
-    Some(match converted {
-        Ok(converted) => print(args, &converted, output),
-        Err(mut problem) => {
-            clip(&mut problem.message);
-            clip(&mut problem.help);
-            let problem = match problem.file {
-                Some(_) => problem,
-                None => problem.in_file(Some(&args.file.display().to_string())),
-            };
-            output.error(&problem.to_string(), None);
-            output.document(&json!({ "problems": [problem.to_string()] }));
-            Exit::BadInput
-        }
-    })
+    if let Some(file) = &args.secrets {
+        secrets::write(file, &converted.imported.secrets)?;
+    }
+    Ok(print(args, &converted, output))
 }
 
 fn clip(text: &mut String) {
@@ -126,10 +154,11 @@ fn is_meant_as_har(file: &Path, start: &str) -> bool {
     is_har(start) || (resembles_har && !is_curl(start) && !is_trace())
 }
 
-/// Whether the command line has a flag that applies only to HAR files and curl commands.
+/// Whether the command line has a flag that applies to HAR files and curl commands, and not to traces.
 fn has_request_flags(given: &ArgMatches) -> bool {
-    ["rate", "length", "host", "no_static", "secrets"]
+    ["rate", "length"]
         .into_iter()
+        .chain(RECORDING_FLAGS)
         .any(|id| is_given(given, id))
 }
 
@@ -140,8 +169,20 @@ fn has_trace_flags(given: &ArgMatches) -> bool {
         .any(|id| is_given(given, id))
 }
 
-/// The text of a file of requests; none if it is another kind of file.
-fn read(file: &Path) -> Result<Option<Source>, TableError> {
+/// The text of a description or of a file of requests; none if it is another kind of file.
+fn read(args: &Import) -> Result<Option<Source>, TableError> {
+    let file = args.file.as_path();
+    if let Some(url) = file.to_str().filter(|name| download::is_url(name)) {
+        let (origin, text) = download::download(url, &args.allow_host)?;
+        if !tally_openapi::is_description(&text[..text.floor_char_boundary(DETECTION_BYTES as usize)]) {
+            let help =
+                "name the JSON or YAML itself, such as `/openapi.json`, and not the page that shows it";
+            return Err(TableError::new("this is no OpenAPI description", help));
+        }
+        let kind = Kind::Description(Some(origin));
+        return Ok(Some(Source { text, kind }));
+    }
+
     let unreadable = |error: std::io::Error| TableError::new(format!("cannot be read: {error}"), "");
     let is_piped = file == Path::new("-");
     let mut source: Box<dyn Read> = if is_piped {
@@ -158,8 +199,15 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
         .map_err(unreadable)?;
     let start = tally_tables::beginning(&bytes);
 
+    if tally_openapi::is_description(&start) {
+        tally_tables::read_rest(source, &mut bytes, tally_openapi::MAX_BYTES as u64)?;
+        let kind = Kind::Description(None);
+        return tally_tables::text(&bytes).map(|text| Some(Source { text, kind }));
+    }
     if let Some((format, help)) = unsupported_format(&start) {
-        let message = format!("this is {format}; `tally import` reads HAR files, curl commands and traces");
+        let message = format!(
+            "this is {format}; `tally import` reads OpenAPI descriptions, HAR files, curl commands and traces"
+        );
         return Err(TableError::new(message, help));
     }
     if start.trim().is_empty()
@@ -175,7 +223,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
             return Ok(None);
         }
         return Err(TableError::new(
-            "there is neither a HAR file nor a command of curl in it",
+            "there is no OpenAPI description, HAR file or command of curl in it",
             "copy a request from the browser as cURL, or save all as HAR; a trace is read from a file",
         ));
     }
@@ -186,10 +234,11 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
         return Err(TableError::new(too_large(limit).message, help));
     }
     tally_tables::read_rest(source, &mut bytes, limit)?;
-    tally_tables::text(&bytes).map(|text| Some(Source { text, is_har }))
+    let kind = if is_har { Kind::Har } else { Kind::Curl };
+    tally_tables::text(&bytes).map(|text| Some(Source { text, kind }))
 }
 
-fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Result<Converted, TableError> {
+fn convert_source(args: &Import, source: &str, is_har: bool) -> Result<Converted, TableError> {
     let folder = args.file.parent().unwrap_or(Path::new(""));
     let read_body_file = |name: &str| {
         let bytes = tally_tables::read_bytes(&folder.join(name), tally_config::MAX_FILE_BYTES as u64);
@@ -200,12 +249,12 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
         text.map_err(|why| format!("{why} (an experiment can send a large or binary file with `body_file`)"))
     };
     // Windows line ends would become part of quoted bodies. A HAR file may be too large to copy.
-    let source = if *is_har {
-        Cow::Borrowed(source.as_str())
+    let source = if is_har {
+        Cow::Borrowed(source)
     } else {
         source.replace("\r\n", "\n").into()
     };
-    let parsed = if *is_har {
+    let parsed = if is_har {
         har(&source)
     } else {
         curl(&source, &read_body_file)
@@ -241,7 +290,7 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
             "import a part of the file, or add --no-static",
         ));
     }
-    let text = written::experiment(args, &imported.connection, &requests, *is_har)
+    let text = written::experiment(args, &imported.connection, &requests, is_har)
         .map_err(|(problem, help)| TableError::new(problem, help))?;
     let stale_tokens = requests
         .iter()
@@ -261,23 +310,14 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
     imported
         .secrets
         .retain(|secret| used_variables.contains(&secret.variable));
-    match tally_config::parse(&text, &tally_runner::registry().format) {
-        Ok(_) => Ok(Converted {
-            text,
-            imported,
-            other_servers,
-            stale_tokens,
-            static_files,
-        }),
-        Err(problems) => {
-            let first_problem = problems.into_iter().next();
-            let (message, help) = first_problem.map_or_else(Default::default, |first| {
-                (first.message, first.help.unwrap_or_default())
-            });
-            let message = format!("the experiment would not be valid: {message}");
-            Err(TableError::new(message, help))
-        }
-    }
+    written::parse(&text)?;
+    Ok(Converted {
+        text,
+        imported,
+        other_servers,
+        stale_tokens,
+        static_files,
+    })
 }
 
 /// The requests to the wanted server, or to that of the first request, and how many went to each of the others.
@@ -318,7 +358,7 @@ fn requests_to_server<'a>(
 
 /// Prints or writes the experiment, with remarks about what was left out or changed.
 fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
-    let exit = super::print(args, &converted.text, output);
+    let exit = super::print(args, &converted.text, serde_json::Map::new(), output);
     if exit != Exit::Pass {
         return exit;
     }

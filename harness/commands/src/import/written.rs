@@ -2,14 +2,18 @@
 
 use std::path::Path;
 
-use tally_config::{MAX_FILE_BYTES, Url};
+use tally_config::{Experiment, MAX_FILE_BYTES, Url};
 use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
+use tally_tables::TableError;
 use toml::{Table, Value};
 
 use super::{Import, steps};
 use crate::experiment_file::{ProblemWithHelp, connect_to, file, table, text};
 use crate::load::MAX_REDIRECTS;
+
+/// The rate of requests without `--rate`.
+const DEFAULT_RATE: &str = "10/s";
 
 /// The name and the value of a header.
 type Header = (String, Template);
@@ -21,6 +25,7 @@ pub(super) fn experiment(
     requests: &[&Recorded],
     is_session: bool,
 ) -> Result<String, ProblemWithHelp> {
+    let rate = args.rate.as_deref().unwrap_or(DEFAULT_RATE);
     let common = common_headers(requests)?;
 
     let request_table = |recorded: &&Recorded| {
@@ -43,7 +48,7 @@ pub(super) fn experiment(
     let mut load = Table::from_iter([
         ("name".to_owned(), text("requests")),
         ("pattern".to_owned(), text("constant")),
-        ("rate".to_owned(), text(&args.rate)),
+        ("rate".to_owned(), text(rate)),
     ]);
 
     let mut phases = table([("measure", text(&args.length)), ("drain", text("10s"))]);
@@ -58,7 +63,7 @@ pub(super) fn experiment(
             let (tables, think_time) = steps::steps(several, request_table);
             load.insert(
                 "rate".to_owned(),
-                text(&steps::iteration_rate(&args.rate, tables.len())),
+                text(&steps::iteration_rate(rate, tables.len())),
             );
             load.insert("clear_cookies".to_owned(), Value::Boolean(true));
             load.insert("connect".to_owned(), text("per-user"));
@@ -94,6 +99,17 @@ pub(super) fn experiment(
         return Err(too_large());
     }
     Ok(file_text)
+}
+
+/// Parses an experiment that the import has written. It can be invalid because of a flag, or of what was imported.
+pub(super) fn parse(text: &str) -> Result<Experiment, TableError> {
+    tally_config::parse(text, &tally_runner::registry().format).map_err(|problems| {
+        let first_problem = problems.into_iter().next();
+        let (message, help) = first_problem.map_or_else(Default::default, |first| {
+            (first.message, first.help.unwrap_or_default())
+        });
+        TableError::new(format!("the experiment would not be valid: {message}"), help)
+    })
 }
 
 /// The headers that all of several requests have, which are written once. Fails if the rest would not fit in a file.
@@ -176,7 +192,7 @@ fn headers_table(pairs: &[&Header]) -> Value {
 }
 
 /// Derives an experiment name from a file name.
-fn experiment_name(file: &Path) -> String {
+pub(super) fn experiment_name(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let to_name_char = |c: char| {
         if c.is_ascii_alphanumeric() {

@@ -24,8 +24,6 @@ pub fn unsupported_format(file_start: &str) -> Option<(&'static str, &'static st
             "a workbook or a ZIP archive",
             "unpack it, or save the sheet as `CSV UTF-8`",
         )
-    } else if is_json_with(&["\"openapi\"", "\"swagger\""]) || has_line_starting(&["openapi:", "swagger:"]) {
-        ("an OpenAPI description", EXPORT_ADVICE)
     } else if is_json_with(&["\"_postman_id\"", "schema.getpostman.com", "schema.postman.com"]) {
         ("a Postman collection", EXPORT_ADVICE)
     } else if is_json_with(&["\"__export_format\""]) || has_line_starting(&["type: collection.insomnia.rest"])

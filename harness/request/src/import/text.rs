@@ -3,7 +3,7 @@
 
 /// A sequence of literal parts and environment variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Text {
+pub struct Text {
     pieces: Vec<Piece>,
 }
 
@@ -30,7 +30,8 @@ impl Text {
         }
     }
 
-    pub(super) fn push_str(&mut self, text: &str) {
+    /// Appends literal text.
+    pub fn push_str(&mut self, text: &str) {
         match self.pieces.last_mut() {
             Some(Piece::Plain(before)) => before.push_str(text),
             _ if text.is_empty() => {}
@@ -44,11 +45,12 @@ impl Text {
     }
 
     /// Appends a placeholder; `name` is the text between its braces.
-    pub(super) fn push_placeholder(&mut self, name: &str) {
+    pub fn push_placeholder(&mut self, name: &str) {
         self.pieces.push(Piece::Variable(name.to_owned()));
     }
 
-    pub(super) fn append(&mut self, other: Self) {
+    /// Appends another text, with its placeholders.
+    pub fn append(&mut self, other: Self) {
         for piece in other.pieces {
             match piece {
                 Piece::Plain(text) => self.push_str(&text),
@@ -117,7 +119,7 @@ impl Text {
     }
 
     /// Applies `change` to the literal parts.
-    pub(super) fn map(&self, change: impl Fn(&str) -> String) -> Self {
+    pub fn map(&self, change: impl Fn(&str) -> String) -> Self {
         let pieces = self.pieces.iter().map(|piece| match piece {
             Piece::Plain(text) => Piece::Plain(change(text)),
             variable @ Piece::Variable(_) => variable.clone(),
@@ -173,7 +175,7 @@ impl Text {
     }
 
     /// Converts to template syntax: variables become `{{ env.NAME }}`, and literal braces are quoted.
-    pub(super) fn to_template(&self) -> String {
+    pub fn to_template(&self) -> String {
         let mut out = String::new();
         for (index, piece) in self.pieces.iter().enumerate() {
             match piece {
