@@ -98,7 +98,8 @@ impl Document {
     }
 
     pub(crate) fn title(&self) -> &str {
-        self.root["info"]["title"].as_str().unwrap_or("an API")
+        let title = self.root["info"]["title"].as_str();
+        title.filter(|title| !title.is_empty()).unwrap_or("an API")
     }
 
     /// Counts `nodes` towards the limit of the whole import.

@@ -44,8 +44,8 @@ pub struct LeftOut {
 }
 
 impl LeftOut {
-    /// The operations of `all`, grouped by their reasons.
-    pub fn by_reason(all: &[Self]) -> BTreeMap<&Reason, Vec<&str>> {
+    /// The operations of `all`, grouped by their reasons. The rarest come first, because they say the most.
+    pub fn by_reason(all: &[Self]) -> Vec<(&Reason, Vec<&str>)> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for left_out in all {
             groups
@@ -53,6 +53,8 @@ impl LeftOut {
                 .or_default()
                 .push(&*left_out.operation);
         }
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_by_key(|(_, operations)| operations.len());
         groups
     }
 }
@@ -73,6 +75,8 @@ pub enum Reason {
     NeedsValue,
     #[error("needs the item of {0}, which is left out")]
     NeedsItem(String),
+    #[error("the creation of its item is left out")]
+    NoItem,
     #[error("the items that it needs depend on each other, or are too many")]
     Circular,
     #[error("no field can carry a unique value that a read shows")]

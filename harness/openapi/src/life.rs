@@ -223,7 +223,7 @@ impl<'d> Draft<'_, 'd> {
             self.read.document,
             &Vec::from_iter(declared.map(|found| found.schema())),
         )?;
-        let found = if self.creation.method == "PUT" {
+        let found = if self.creation.shape == self.read.shape {
             // A number could be the key of an item that exists.
             let generator = pattern::unique(&schema).filter(|_| schema.kind() != Kind::Number);
             generator.map(|generator| (plain(parameter), Source::Chosen(generator, None)))
@@ -279,7 +279,6 @@ impl<'d> Draft<'_, 'd> {
         let returned = fields::of_response(self.creation, noun)?;
         let captured =
             |field: &Field<'_>| Some((field.name.clone(), Source::Captured(json_path(&field.place)?)));
-        let fits = |field: &&Field<'_>| field.is_declared;
 
         // `{owner}` may be the `login` of an object `owner` in the item.
         let last = self
@@ -291,13 +290,7 @@ impl<'d> Draft<'_, 'd> {
             let inner = fields::of_response(self.creation, &plain(parameter))?;
             let is_inside =
                 |field: &&Field<'_>| field.place.iter().rev().nth(1).copied().flatten() == Some(parameter);
-            let named = |name: &str| {
-                inner
-                    .iter()
-                    .filter(is_inside)
-                    .filter(fits)
-                    .find(|field| field.name == name)
-            };
+            let named = |name: &str| inner.iter().filter(is_inside).find(|field| field.name == name);
             let direct = returned.iter().find(|field| field.name == plain(parameter));
             return Ok(direct
                 .or_else(|| {
@@ -310,11 +303,11 @@ impl<'d> Draft<'_, 'd> {
 
         for name in key_names(parameter, noun, kind) {
             // An optional id is the service's to assign.
-            let sent = self.sent.iter().filter(fits).find(|field| field.name == name);
+            let sent = self.sent.iter().find(|field| field.name == name);
             let sent = sent.filter(|field| {
                 field.is_required || !is_id(field.place.last().copied().flatten().unwrap_or_default())
             });
-            let returned = returned.iter().filter(fits).find(|field| field.name == name);
+            let returned = returned.iter().find(|field| field.name == name);
             let found = sent.and_then(chosen).map(|source| (name.clone(), source));
             if let Some(found) = found.or_else(|| returned.and_then(captured)) {
                 return Ok(Some(found));

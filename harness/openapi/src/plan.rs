@@ -186,9 +186,7 @@ impl Planner<'_, '_> {
             if choice >= Choice::Chosen
                 && let Err(reason) = self.add_resource(index, choice)
             {
-                let needs_item = Reason::NeedsItem(self.operations[resource.create].title());
-                self.reasons
-                    .extend(writes().map(|write| (write, needs_item.clone())));
+                self.reasons.extend(writes().map(|write| (write, Reason::NoItem)));
                 self.reasons.insert(resource.create, reason);
             }
         }

@@ -13,9 +13,8 @@ use crate::words::quoted;
 
 /// The share of items that are deleted. A deletion hides whether the writes before it were kept, so most stay.
 const DELETED_SHARE: f64 = 0.25;
-/// The most operations that the file lists as left out, for each reason and in all.
-const MAX_LISTED: usize = 200;
-const MAX_LISTED_IN_ALL: usize = 500;
+/// The most bytes of the list of what is left out.
+const MAX_LIST_BYTES: usize = 100 << 10;
 
 /// The lines of a file.
 #[derive(Default)]
@@ -197,18 +196,19 @@ impl File {
     }
 
     fn left_out(&mut self, left_out: &[LeftOut]) {
-        let mut room = MAX_LISTED_IN_ALL;
+        let end = self.text.len() + MAX_LIST_BYTES;
         let mut listed = 0;
         for (reason, operations) in LeftOut::by_reason(left_out) {
-            let shown = operations.len().min(MAX_LISTED).min(room);
-            if shown > 0 {
-                self.line(&format!("\n# Left out ({reason}):"));
-                operations[..shown]
-                    .iter()
-                    .for_each(|operation| self.line(&format!("#   {operation}")));
+            for (index, operation) in operations.into_iter().enumerate() {
+                if self.text.len() > end {
+                    break;
+                }
+                if index == 0 {
+                    self.line(&format!("\n# Left out ({reason}):"));
+                }
+                self.line(&format!("#   {operation}"));
+                listed += 1;
             }
-            room -= shown;
-            listed += shown;
         }
         if listed < left_out.len() {
             self.line(&format!(

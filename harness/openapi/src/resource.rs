@@ -61,7 +61,10 @@ impl<'d> Resources<'d> {
                 .filter(|index| test(&operations[*index]))
                 .collect()
         };
-        let reads = indices(|read| read.method == "GET" && read.shape.ends_with("{}") && read.only_reads());
+        let mut reads =
+            indices(|read| read.method == "GET" && read.shape.ends_with("{}") && read.only_reads());
+        // Parents come before their children, and the plainest way to read an item before the others.
+        reads.sort_by_key(|read| operations[*read].shape.matches("{}").count());
         let posts = indices(|post| post.method == "POST" && !post.is_action());
         found.pair_by_links(&posts, &reads);
         found.pair_by_paths(&reads);
@@ -103,7 +106,7 @@ impl<'d> Resources<'d> {
         }
     }
 
-    /// `GET /orders/{id}` reads what `POST /orders` creates, or else what `PUT /orders/{id}` does.
+    /// `GET /orders/{id}` reads what `POST /orders` creates, or else a `PUT` or `POST` of `/orders/{id}`.
     fn pair_by_paths(&mut self, reads: &[usize]) {
         let operations = self.operations;
         for &read in reads {
@@ -113,11 +116,15 @@ impl<'d> Resources<'d> {
                 .and_then(|collection| self.routes.get(&(collection, "POST")));
             let post = post
                 .filter(|post| !operations[**post].is_action() && !self.is_item(&operations[**post].shape));
-            let put = self.routes.get(&(item, "PUT")).filter(|put| {
-                let put = &operations[**put];
-                put.node["responses"].get("201").is_some() || put.mentions("create creates upsert")
-            });
-            if let Some(&create) = post.or(put) {
+            let keyed = ["POST", "PUT"]
+                .into_iter()
+                .filter_map(|method| self.routes.get(&(item, method)))
+                .find(|keyed| {
+                    let keyed = &operations[**keyed];
+                    keyed.mentions("create creates upsert")
+                        || (keyed.method == "PUT" && keyed.node["responses"].get("201").is_some())
+                });
+            if let Some(&create) = post.or(keyed) {
                 self.add(create, read, &Value::Null);
             }
         }
@@ -170,17 +177,17 @@ impl<'d> Resources<'d> {
             .zip(item.shape.split('/'))
             .take_while(|(a, b)| a == b);
         let shared: usize = shared.map(|(segment, _)| segment.matches("{}").count()).sum();
-        // A `PUT` has the item's own key in its path too.
-        let inherited = shared.saturating_sub(usize::from(creation.method == "PUT"));
+        // A creation at the item's own path has its key there too.
+        let inherited = shared.saturating_sub(usize::from(creation.shape == item.shape));
         if inherited >= parameters.len() || self.is_item(&item.shape) || !self.creations.insert(create) {
             return;
         }
 
         let mut nouns = item.literal_segments().map(singular);
         let noun = nouns.next().unwrap_or_else(|| "item".to_owned());
-        let qualified = label(&format!("{}-{noun}", nouns.next().unwrap_or_default()));
-        let free = [label(&noun), qualified]
-            .into_iter()
+        let qualified = nouns.map(|outer| label(&format!("{outer}-{noun}")));
+        let free = std::iter::once(label(&noun))
+            .chain(qualified)
             .find(|name| !self.names.contains(name));
         let name = free.unwrap_or_else(|| format!("{}-{}", label(&noun), self.all.len()));
         self.names.insert(name.clone());

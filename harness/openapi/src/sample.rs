@@ -224,6 +224,20 @@ impl<'a, 'd> Sampler<'a, 'd> {
             .iter()
             .filter(|(place, _)| place.starts_with(&self.place));
         names.extend(given.filter_map(|(place, _)| *place.get(self.place.len())?));
+        // Many descriptions mark nothing as required, although an item needs a name.
+        let creates = |subject: usize| {
+            std::ptr::eq(
+                &raw const self.resources.operations[self.resources.all[subject].create],
+                self.operation,
+            )
+        };
+        if required.is_empty() && !names.is_empty() && self.subject.is_some_and(creates) {
+            names.extend(
+                ["name", "title"]
+                    .into_iter()
+                    .filter(|name| properties.contains_key(name)),
+            );
+        }
         let is_useful = |(name, value): &(&str, &Value)| {
             (properties.is_empty() || properties.contains_key(name))
                 && !value.is_null()

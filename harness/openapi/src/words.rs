@@ -45,7 +45,7 @@ pub(crate) fn singular(noun: &str) -> String {
     let ends_in_any = |endings: &[&str]| endings.iter().any(|ending| noun.ends_with(ending));
     if let Some(stem) = noun.strip_suffix("ies") {
         format!("{stem}y")
-    } else if ends_in_any(&["sses", "xes", "ches", "shes", "oes", "tuses"]) {
+    } else if ends_in_any(&["sses", "xes", "ches", "shes", "oes", "tuses", "iases"]) {
         noun[..noun.len() - 2].to_owned()
     } else if ends_in_any(&["ss", "us"]) {
         noun.to_owned()

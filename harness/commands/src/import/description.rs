@@ -145,9 +145,8 @@ pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Exit
             resources.join(", ")
         ),
     });
-    let mut reasons = Vec::from_iter(LeftOut::by_reason(&imported.left_out));
-    reasons.sort_by_key(|(_, operations)| std::cmp::Reverse(operations.len()));
-    for (reason, operations) in reasons.iter().take(MAX_REASONS) {
+    let reasons = LeftOut::by_reason(&imported.left_out);
+    for (reason, operations) in reasons.iter().rev().take(MAX_REASONS) {
         output.note(&match operations[..] {
             [single] => format!("left out {single}: {reason}"),
             _ => format!("left out {} operations: {reason}", operations.len()),
