@@ -48,6 +48,7 @@ mod offered_load;
 mod offline;
 mod once;
 mod one_screen;
+mod openapi;
 mod origins;
 mod outages;
 mod outside_count;

@@ -69,7 +69,7 @@ pub enum Reason {
     OnlyReads,
     #[error("may change what the iteration did not create; name it with --only")]
     MayHarm,
-    #[error("may grant access or make the service call others; name it with --only")]
+    #[error("may change settings, grant access or make the service call others; name it with --only")]
     Sensitive,
     #[error("needs a value that no operation creates; name it with --only, and it becomes a variable")]
     NeedsValue,

@@ -48,7 +48,7 @@ pub(crate) fn of_request<'d>(operation: &Operation<'d>, noun: &str) -> Result<Ve
         }
     }
     fields.retain(|field| !field.schema.is("readOnly"));
-    Ok(fields)
+    Ok(outermost_first(fields))
 }
 
 /// The fields of the response of `operation` that a condition can name.
@@ -56,7 +56,13 @@ pub(crate) fn of_response<'d>(operation: &Operation<'d>, noun: &str) -> Result<V
     let mut fields = Vec::new();
     collect(operation, &operation.response_schema()?, noun, &[], &mut fields)?;
     fields.retain(|field| !field.schema.is("writeOnly") && json_path(&field.place).is_some());
-    Ok(fields)
+    Ok(outermost_first(fields))
+}
+
+/// Of several fields with one name, the outermost is the item's.
+fn outermost_first(mut fields: Vec<Field<'_>>) -> Vec<Field<'_>> {
+    fields.sort_by_key(|field| field.place.len());
+    fields
 }
 
 /// Whether a property called `name` holds the item itself.
@@ -102,8 +108,6 @@ fn collect<'d>(
     if schema.is_open() {
         fields.push(undeclared(operation, below(Some(OWN_FIELD)))?);
     }
-    // The outermost of several fields with one name is the item's.
-    fields.sort_by_key(|field| field.place.len());
     Ok(())
 }
 

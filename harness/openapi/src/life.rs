@@ -31,10 +31,10 @@ const FREE_TEXT: [&str; 16] = [
     "label",
     "subject",
 ];
-/// Paths whose items grant access, or make the service send requests about data that is not the test's.
+/// Paths whose items change settings, grant access, or make the service send requests about data that is not the test's.
 const SENSITIVE: &str = "admin hook hooks webhook webhooks callback callbacks subscription subscriptions mirror mirrors \
     token tokens keys secret secrets credential credentials session sessions oauth oauth2 permission permissions \
-    invite invites invitation invitations";
+    invite invites invitation invitations config configuration settings";
 /// Takes the key from the end of an item's URL.
 const LAST_SEGMENT: &str = "matches '([^/?#]+)/?(?:[?#].*)?$'";
 

@@ -134,8 +134,14 @@ impl<'d> Operation<'d> {
     }
 
     /// Whether its path ends in a command, such as `/shutdown` or `/deleteFiles`.
-    pub(crate) fn is_action(&self) -> bool {
+    fn is_action(&self) -> bool {
         self.literal_segments().next().is_some_and(begins_with_action)
+    }
+
+    /// Whether a `POST` may be a creation, and is not called something else.
+    pub(crate) fn may_create(&self) -> bool {
+        let is_other = self.mentions("update updates replace replaces delete deletes reset resets");
+        !self.is_action() && (!is_other || self.mentions("create creates add adds new upsert"))
     }
 
     /// Whether it changes nothing. Some services act on a `GET` too.

@@ -65,7 +65,7 @@ impl<'d> Resources<'d> {
             indices(|read| read.method == "GET" && read.shape.ends_with("{}") && read.only_reads());
         // Parents come before their children, and the plainest way to read an item before the others.
         reads.sort_by_key(|read| operations[*read].shape.matches("{}").count());
-        let posts = indices(|post| post.method == "POST" && !post.is_action());
+        let posts = indices(|post| post.method == "POST" && post.may_create());
         found.pair_by_links(&posts, &reads);
         found.pair_by_paths(&reads);
         found.pair_by_schemas(&posts, &reads);
@@ -115,7 +115,7 @@ impl<'d> Resources<'d> {
                 .strip_suffix("/{}")
                 .and_then(|collection| self.routes.get(&(collection, "POST")));
             let post = post
-                .filter(|post| !operations[**post].is_action() && !self.is_item(&operations[**post].shape));
+                .filter(|post| operations[**post].may_create() && !self.is_item(&operations[**post].shape));
             let keyed = ["POST", "PUT"]
                 .into_iter()
                 .filter_map(|method| self.routes.get(&(item, method)))
@@ -240,7 +240,9 @@ impl<'d> Resources<'d> {
     pub(crate) fn referred_to(&self, field: &str, operation: &Operation<'_>) -> Option<(usize, &str)> {
         let mut words = words(field);
         words.pop_if(|word| is_id(word) || is_among(word, "key name slug"));
-        let candidates = self.by_noun.get(&singular(&words.concat()))?;
+        // Words before the noun may state its role: `from_account`.
+        let candidates =
+            (0..words.len()).find_map(|start| self.by_noun.get(&singular(&words[start..].concat())))?;
         operation.document.spend(candidates.len()).ok()?;
         // Its parents must be among those of the operation.
         let is_in_reach = |index: &&usize| {

@@ -15,8 +15,8 @@ use crate::fields::{Place, is_envelope};
 use crate::operation::Operation;
 use crate::pattern;
 use crate::resource::Resources;
-use crate::schema::{Kind, Schema};
-use crate::words::{ends_in, is_id, quoted, variable};
+use crate::schema::{Kind, MAX_NAME, Schema};
+use crate::words::{ends_in, is_id, quoted, variable, words};
 
 /// The most values in the requests of one operation, and how deep they nest.
 const MAX_VALUES: usize = 500;
@@ -239,7 +239,7 @@ impl<'a, 'd> Sampler<'a, 'd> {
             );
         }
         let is_useful = |(name, value): &(&str, &Value)| {
-            (properties.is_empty() || properties.contains_key(name))
+            ((properties.is_empty() && name.len() <= MAX_NAME) || properties.contains_key(name))
                 && !value.is_null()
                 && !is_credential_field(name)
         };
@@ -261,7 +261,7 @@ impl<'a, 'd> Sampler<'a, 'd> {
             } else if is_id(name) {
                 None
             } else {
-                self.optional(|sampler| sampler.below(Some(name), nodes, &example[name]))
+                self.optional(false, |sampler| sampler.below(Some(name), nodes, &example[name]))
             };
             fields.extend(value.map(|value| (name.to_owned(), value)));
         }
@@ -284,7 +284,7 @@ impl<'a, 'd> Sampler<'a, 'd> {
         };
         Ok(Sample::List(match least {
             0 if is_known() && schema.count("maxItems") != Some(0) => {
-                Vec::from_iter(self.optional(|sampler| element(sampler, 0)))
+                Vec::from_iter(self.optional(true, |sampler| element(sampler, 0)))
             }
             _ => (0..least)
                 .map(|index| element(self, index))
@@ -292,14 +292,20 @@ impl<'a, 'd> Sampler<'a, 'd> {
         }))
     }
 
-    /// What `make` returns, unless it fails or needs a value from the user.
-    fn optional(&mut self, make: impl FnOnce(&mut Self) -> Result<Sample, Reason>) -> Option<Sample> {
+    /// What `make` returns, unless it fails, needs a value from the user, or needs other items although it may not.
+    fn optional(
+        &mut self,
+        may_need_items: bool,
+        make: impl FnOnce(&mut Self) -> Result<Sample, Reason>,
+    ) -> Option<Sample> {
         // Leaves the rest of the limits to what is required, also in a schema that contains itself.
         if self.count > MAX_VALUES / 2 || self.place.len() > MAX_DEPTH / 3 {
             return None;
         }
         let before = std::mem::take(&mut self.needs);
-        let value = make(self).ok().filter(|_| self.needs.values.is_empty());
+        let value = make(self)
+            .ok()
+            .filter(|_| self.needs.values.is_empty() && (may_need_items || self.needs.items.is_empty()));
         let further = std::mem::replace(&mut self.needs, before);
         value.inspect(|_| self.needs.add(&further))
     }
@@ -317,7 +323,7 @@ impl<'a, 'd> Sampler<'a, 'd> {
 
         // In a creation, a plain `id` is the new item's own. In `{"team": {"id": 7}}` it is the team's.
         let noun = self.subject.map(|subject| &*self.resources.all[subject].noun);
-        let is_plain_id = is_id(name) && crate::words::words(name).len() == 1;
+        let is_plain_id = is_id(name) && words(name).len() == 1;
         let is_own_id =
             is_plain_id && noun.is_some_and(|noun| outer.is_none_or(|outer| is_envelope(outer, noun)));
         if is_id(name) && !is_own_id {
@@ -326,8 +332,10 @@ impl<'a, 'd> Sampler<'a, 'd> {
                 .map_or_else(|| name.to_owned(), |outer| format!("{outer}_{name}"));
             return Ok(Sample::variable(&self.reference(&name), schema));
         }
-        // Some frameworks name a reference only after what it refers to: `"author": 7`.
-        let may_be_key = schema.type_name() == Some("integer") || schema.format() == "uuid";
+        // A reference may also be named only after what it refers to: `"author": 7`, `"from_account": "DE02"`.
+        let may_be_key = schema.type_name() == Some("integer")
+            || schema.format() == "uuid"
+            || (example.is_some() && !ends_in(name, NAMES));
         if may_be_key && let Some(variable) = self.created(name) {
             return Ok(Sample::variable(&variable, schema));
         }

@@ -10,6 +10,9 @@ use crate::error::Reason;
 /// The most schemas that one is combined of.
 const MAX_PARTS: usize = 128;
 
+/// The longest name of a property that is read, in bytes.
+pub(crate) const MAX_NAME: usize = 200;
+
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -105,7 +108,9 @@ impl<'d> Schema<'d> {
         let mut properties = BTreeMap::<_, Vec<_>>::new();
         for (name, node) in self.parts.iter().flat_map(|part| entries(&part["properties"])) {
             self.document.spend(1)?;
-            properties.entry(name).or_default().push(node);
+            if name.len() <= MAX_NAME {
+                properties.entry(name).or_default().push(node);
+            }
         }
         Ok(properties)
     }
@@ -113,7 +118,8 @@ impl<'d> Schema<'d> {
     pub(crate) fn required(&self) -> Result<BTreeSet<&'d str>, Reason> {
         let names = self.parts.iter().flat_map(|part| elements(&part["required"]));
         self.document.spend(names.clone().count())?;
-        Ok(names.filter_map(Value::as_str).collect())
+        let check = |name: &'d str| (name.len() <= MAX_NAME).then_some(name).ok_or(Reason::TooLarge);
+        names.filter_map(Value::as_str).map(check).collect()
     }
 
     /// The schema of a list's elements.

@@ -331,11 +331,6 @@ fn no_body_keeps_its_password() {
 #[test]
 fn unsupported_formats_are_named() {
     for (text, name) in [
-        (r#"{"openapi":"3.1.0","paths":{"log":{}}}"#, "OpenAPI"),
-        (
-            "swagger: '2.0'\ninfo:\n  description: |\n    curl http://h/",
-            "OpenAPI",
-        ),
         (r#"{"info":{"_postman_id":"1"}}"#, "Postman"),
         ("import http from 'k6/http';", "k6"),
         ("GET http://h/\n", "list of requests"),
@@ -347,7 +342,7 @@ fn unsupported_formats_are_named() {
     }
     for text in [
         RECORDED,
-        r#"curl -d '{"openapi":1}' http://h/"#,
+        r#"curl -d '{"_postman_id":1}' http://h/"#,
         "HashFunction,1,2\na,1,2\n",
     ] {
         assert_eq!(unsupported_format(text), None);

@@ -70,7 +70,10 @@ fn settings(args: &Import, served_by: Option<String>) -> Result<Settings, TableE
         .is_some_and(|folder| folder != Path::new(""));
     let working_dir = std::env::current_dir().ok().filter(|_| is_elsewhere);
     Ok(Settings {
-        name: written::experiment_name(&args.file),
+        // The query of a URL may have a credential.
+        name: written::experiment_name(Path::new(
+            args.file.to_string_lossy().split('?').next().unwrap_or_default(),
+        )),
         only: args.only.clone(),
         skip: args.skip.clone(),
         url: args.url.as_ref().map(|url| {
