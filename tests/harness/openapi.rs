@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use super::mock_server::{MockServer, response};
-use super::program::{Sandbox, turn};
-use super::skip::installed;
+use super::program::{Done, Sandbox, installed, service_turn};
 
 const DESCRIPTION: &str = r##"
 openapi: 3.0.3
@@ -79,7 +78,7 @@ ThreadingHTTPServer(("127.0.0.1", port), Boards).serve_forever()
 "#;
 
 /// Imports the description for the server with this flaw, and runs the result with `flags`.
-fn run(sandbox: &Sandbox, flaw: &str, flags: &[&str]) -> super::program::Done {
+fn run(sandbox: &Sandbox, flaw: &str, flags: &[&str]) -> Done {
     sandbox.write("boards.yaml", DESCRIPTION);
     sandbox.write("item.yaml", ITEM);
     sandbox.write("server.py", SERVER);
@@ -108,7 +107,7 @@ fn a_description_and_a_command_tell_a_durable_service_from_its_lossy_twin() {
     if !installed(&["python3"]) {
         return;
     }
-    let _turn = turn();
+    let _turn = service_turn();
     let sandbox = Sandbox::new();
     let passed = run(&sandbox, "none", &[]).expect_of_run(0);
     assert!(passed.out.contains("read back"), "{}", passed.out);

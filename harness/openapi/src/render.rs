@@ -161,7 +161,8 @@ impl File {
         self.line(&format!("\n[[load.steps]]{comment}"));
         self.entry("name", &step.name);
         if step.effect == Some(Effect::Delete) {
-            self.line(&format!("chance = {DELETED_SHARE}"));
+            // With few iterations, chance alone may skip every deletion.
+            self.line(&format!("chance = {DELETED_SHARE}\noptional = true"));
         }
         for (variable, placeholder) in &step.set {
             self.entry_in("set", variable, &format!("{{{{ {placeholder} }}}}"));

@@ -23,6 +23,7 @@ fn an_item_is_created_read_updated_deleted_and_read_back() {
         assert_eq!(found.get("note", write, "effect"), "write");
     }
     assert_eq!(found.get("note", 3, "effect"), "delete");
+    assert_eq!(found.steps("note")[3]["optional"].as_bool(), Some(true));
     let check = &found.file["check"][0];
     assert_eq!(check["request"].as_str().unwrap(), expected[1]);
     assert_eq!(check["that"].as_str().unwrap(), "json('$.name') == note_mark");
