@@ -5,7 +5,7 @@ use std::path::Path;
 use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
 
-const DESCRIPTION: &str = r##"
+const DESCRIPTION: &str = r#"
 openapi: 3.0.3
 servers: [{url: "https://boards.example/v1"}]
 security: [{token: []}]
@@ -23,7 +23,7 @@ paths:
   /boards/{board}/cards/{id}: *single
 components:
   securitySchemes: {token: {type: http, scheme: bearer}}
-"##;
+"#;
 
 const ITEM: &str = r#"
 required: [title, style]

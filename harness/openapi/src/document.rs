@@ -27,15 +27,14 @@ pub type ReadFile<'a> = dyn Fn(&str) -> Result<String, Unreadable> + 'a;
 
 /// Whether a file that begins with `start` is meant as a description.
 pub fn is_description(start: &str) -> bool {
-    let is_json = start.trim_start().starts_with('{');
+    // A comment or a code fence before JSON is then reported as a flaw of the description.
+    let may_be_json = start.trim_start().starts_with('{') || !is_curl(start);
     let has_key = |key: &str| {
-        if is_json {
-            let quoted_key = format!("\"{key}\"");
-            let mut after_key = start.split(&quoted_key).skip(1);
-            return after_key.any(|rest| rest.trim_start().starts_with(':'));
-        }
-        let mut keys = start.lines().filter_map(|line| line.split_once(':'));
-        keys.any(|(found, _)| found.trim_matches(['"', '\'']) == key)
+        let quoted_key = format!("\"{key}\"");
+        let mut after_key = start.split(&quoted_key).skip(1);
+        let mut yaml_keys = start.lines().filter_map(|line| line.split_once(':'));
+        (may_be_json && after_key.any(|rest| rest.trim_start().starts_with(':')))
+            || yaml_keys.any(|(found, _)| found.trim_matches(['"', '\'']) == key)
     };
     if is_har(start) && start.contains("\"entries\"") {
         return false;

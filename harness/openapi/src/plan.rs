@@ -294,8 +294,8 @@ impl Planner<'_, '_> {
             ..Step::default()
         };
 
-        let names = items.iter().map(|item| &*self.builder.resources.all[*item].name);
-        let load_name = match names.last() {
+        let owner = items.last().map(|item| &self.builder.resources.all[*item].name);
+        let load_name = match owner {
             _ if !operation.only_reads() => format!("call-{}", step.name),
             Some(name) => format!("{name}-reads"),
             None => "reads".to_owned(),

@@ -25,6 +25,7 @@ fn a_description_is_recognized_by_its_start() {
         r#"{"openapi" : "3.1.0", "log": {}"#,
         "# API\n'swagger': '2.0'\nx: |\n  curl h\n",
         r#"{"components": {"#,
+        "// API\n{\"openapi\": 3",
     ] {
         assert!(is_description(start), "{start}");
     }
@@ -32,6 +33,7 @@ fn a_description_is_recognized_by_its_start() {
         r#"{"log": {"entries": [{"paths": 1"#,
         "curl h -d '\npaths: 1'",
         r#"{"name": "openapi"}"#,
+        r#"curl h -d '{"openapi": 1}'"#,
     ] {
         assert!(!is_description(start), "{start}");
     }
@@ -160,6 +162,33 @@ fn resources_that_need_each_other_are_left_out() {
 }
 
 #[test]
+fn an_item_has_at_most_eight_parents() {
+    let path = |depth: usize| {
+        (0..depth).fold("/l0".to_owned(), |path, level| {
+            format!("{path}/{{p{level}}}/l{}", level + 1)
+        })
+    };
+    let levels: Vec<_> = (0..10)
+        .map(|depth| crud(&path(depth), &item(json!({}))))
+        .collect();
+    let found = import(&api(&levels));
+    assert_eq!(found.imported.resources.len(), 9);
+    assert_eq!(found.reason(&format!("POST {}", path(9))), &Reason::Circular);
+}
+
+/// Each of the things is refused quickly, but there may be any number of them.
+#[test]
+fn the_work_of_an_import_is_bounded() {
+    let mut parts: Vec<_> = (0..30)
+        .map(|number| crud(&format!("/a{number}"), &reference("#/Wide")))
+        .collect();
+    parts.push(notes());
+    let mut description = api(&parts);
+    description["Wide"] = json!({ "required": vec![0; 100_000] });
+    assert_eq!(import(&description).reason("POST /notes"), &Reason::TooLarge);
+}
+
+#[test]
 fn a_small_description_of_a_huge_value_is_not_expanded() {
     let mut schemas = json!({ "Thing": reference("#/schemas/0"), "9": { "type": "integer" } });
     let mut yaml = "openapi: 3.0.0\nx0: &x0 [1]\n".to_owned();
@@ -189,6 +218,7 @@ fn a_small_description_of_a_huge_value_is_not_expanded() {
     for schema in [
         json!({ "type": "array", "minItems": 1e12, "items": {} }),
         json!({ "type": "string", "minLength": 1e12 }),
+        json!({ "type": "array", "minItems": 10, "items": { "const": "x".repeat(900) } }),
         json!({ "type": "string", "pattern": "^(((a{1000}){1000}){1000})$" }),
     ] {
         let found = import(&with_things(json!({ "Thing": item(json!({ "a": schema })) })));

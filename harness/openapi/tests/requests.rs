@@ -110,7 +110,7 @@ fn credentials_become_variables() {
     ] {
         let found = import(&secured(scheme));
         assert_eq!(found.file["target"]["headers"][header].as_str(), Some(value));
-        let variables = Vec::from_iter(found.imported.variables.keys());
+        let variables: Vec<_> = found.imported.variables.keys().collect();
         assert!(
             variables.len() == 1 && value.contains(variables[0]),
             "{variables:?}"
