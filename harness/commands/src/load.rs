@@ -439,7 +439,7 @@ fn request_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, Pr
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.
-fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
+pub(crate) fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
     let mut headers = Table::new();
     for flag in flags {
         let (name, value) = match (flag.split_once(':'), flag.trim_end().strip_suffix(';')) {
