@@ -1,7 +1,7 @@
 //! Gives `h2` the head of a request. The engine holds a request as text, which redirects, retries, cookies and evidence also read.
 //!
-//! Consecutive requests of a connection have mostly the same header lines. So a line is converted once, and again only when it
-//! has changed.
+//! Consecutive requests of a connection have mostly the same lines. So a line is converted once, and again only when it has
+//! changed; an unchanged one is only compared.
 
 use bytes::Bytes;
 use http::uri::{Authority, PathAndQuery, Scheme};
@@ -40,10 +40,11 @@ impl Field {
     }
 }
 
-/// The header lines of a connection's last request, each with its line break.
+/// The lines of a connection's last request, each with its line break.
 #[derive(Debug)]
 pub(super) struct Heads {
     scheme: Scheme,
+    request_line: Option<(Bytes, Method, PathAndQuery)>,
     lines: Vec<(Bytes, Field)>,
 }
 
@@ -51,16 +52,24 @@ impl Heads {
     pub(super) const fn new(is_secure: bool) -> Self {
         Self {
             scheme: if is_secure { Scheme::HTTPS } else { Scheme::HTTP },
+            request_line: None,
             lines: Vec::new(),
         }
     }
 
     /// The head and the body of `request`; none if HTTP/2 cannot express it.
     pub(super) fn split<'a>(&mut self, request: &'a [u8]) -> Option<(Request<()>, &'a [u8])> {
-        let (first, mut rest) = request.split_at(memchr::memchr(b'\n', request)? + 1);
-        let (method, target) = first.split_at(memchr::memchr(b' ', first)?);
+        if (self.request_line.as_ref()).is_none_or(|(line, ..)| !request.starts_with(line)) {
+            let line = Bytes::copy_from_slice(&request[..=memchr::memchr(b'\n', request)?]);
+            let (method, target) = line.split_at(memchr::memchr(b' ', &line)?);
+            let target = line.slice_ref(target[1..].strip_suffix(b" HTTP/1.1\r\n")?);
+            let method = Method::from_bytes(method).ok()?;
+            self.request_line = Some((line, method, path(&target)?));
+        }
+        let (line, method, target) = self.request_line.as_ref()?;
+        let mut rest = &request[line.len()..];
         let mut uri = http::uri::Parts::default();
-        uri.path_and_query = Some(path(target[1..].strip_suffix(b" HTTP/1.1\r\n")?)?);
+        uri.path_and_query = Some(target.clone());
 
         let mut headers = HeaderMap::with_capacity(self.lines.len());
         let mut index = 0;
@@ -92,15 +101,15 @@ impl Heads {
         }
 
         let mut head = Request::new(());
-        *head.method_mut() = Method::from_bytes(method).ok()?;
+        *head.method_mut() = method.clone();
         *head.uri_mut() = Uri::from_parts(uri).ok()?;
         *head.headers_mut() = headers;
         Some((head, &rest[2..]))
     }
 }
 
-fn path(target: &[u8]) -> Option<PathAndQuery> {
-    PathAndQuery::try_from(target).ok().or_else(|| {
+fn path(target: &Bytes) -> Option<PathAndQuery> {
+    PathAndQuery::from_maybe_shared(target.clone()).ok().or_else(|| {
         // `http` rejects these characters, which RFC 3986 does not allow either.
         let text = str::from_utf8(target)
             .ok()?
