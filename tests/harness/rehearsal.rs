@@ -103,6 +103,32 @@ fn a_check_for_absence_may_cover_any_request() {
 }
 
 #[test]
+fn a_delete_that_brings_an_older_value_back_is_no_delete() {
+    let load = r#"iterations = 12
+steps = [
+  { request = "PUT /{{ id }}", set.v = "{{ text(12) }}", body = "{{ v }}", effect = "write" },
+  { request = "PUT /{{ id }}", set.v = "{{ text(12) }}", body = "{{ v }}", effect = "write" },
+  { request = "DELETE /{{ id }}", chance = 0.5, effect = "delete" },
+]"#;
+    for (kept_versions, code) in [(0, 0), (1, 4)] {
+        let items = Mutex::new(BTreeMap::<String, Vec<String>>::new());
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let (method, path, body) = parts(request);
+            let items = &mut *items.lock().unwrap();
+            let versions = items.entry(path.to_owned()).or_default();
+            match method {
+                "PUT" => versions.push(body.to_owned()),
+                "DELETE" => versions.truncate(kept_versions),
+                _ => return versions.last().map_or(reply(404, ""), |value| reply(200, value)),
+            }
+            reply(200, "{}")
+        });
+        let rest = format!("{load}{}", check("id", "body == v"));
+        run(&Sandbox::new(), &server, &rest, UNHURRIED).expect_of_run(code);
+    }
+}
+
+#[test]
 fn a_store_that_drops_every_write_cannot_be_told_from_a_wrong_check() {
     let json_lines = |body: &[u8]| response("200 X", "Content-Type: application/x-ndjson\r\n", body);
     for missing in [reply(404, ""), json_lines(b""), json_lines(b"\n")] {

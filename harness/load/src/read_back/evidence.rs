@@ -255,8 +255,8 @@ impl<'a> Evidence<'a> {
         last.is_some_and(|last| last.is_acknowledged && last.effect == Some(Effect::Delete))
     }
 
-    /// Whether the item is there as this write left it, although the next replaced it and it was deleted. Where the check seeks it by
-    /// its values, the delete's own claim cannot show that.
+    /// Whether the item is there as this write left it, although the next replaced it and it was deleted. The delete's own claim
+    /// cannot show that: it is about the later values.
     fn is_back(&self) -> bool {
         let (claims, own, load) = (&self.claims, self.subject.own, self.subject.load);
         let version = &claims.versions[own];
@@ -290,7 +290,7 @@ impl<'a> Evidence<'a> {
         is_replaced
             && !version.may_be_late
             && ((claims.places[next] != claims.places[own] && claims.has_mark(own, self.reply))
-                || (self.subject.check.is_listing && has_own_mark()))
+                || has_own_mark())
     }
 
     /// Decides whether the reply shows a state that is allowed after the write, and if not, why.
