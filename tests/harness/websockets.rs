@@ -223,6 +223,25 @@ fn a_step_fails_with_what_the_server_did() {
 }
 
 #[test]
+fn an_error_in_a_message_is_no_success() {
+    let call = |body: &str| {
+        format!("login.request = 'WS /'\nsteps = [{{ send = {body}, wait = \"json('$.id') == id\" }}]")
+    };
+    let standard = call("{ jsonrpc = '2.0', id = '{{ id }}', error.code = 1 }");
+    says(&steps(&standard, &[]).expect(1), "BODY_ERROR");
+    let own = call("{ id = '{{ id }}', ok = false }");
+    steps(&own, &[]).expect_of_run(0);
+    // The connection stays open.
+    let declared = [
+        "--set",
+        "target.error=json('$.ok') == false",
+        "--set",
+        "load.chat.users=1",
+    ];
+    says(&steps(&own, &declared).expect(1), "1 of 5 requests");
+}
+
+#[test]
 fn the_websocket_of_a_login_lasts_and_is_opened_again_when_it_has_ended() {
     let lasting = "login.request = 'WS /'\nsteps = [{ ping = true }";
     says(

@@ -1,6 +1,6 @@
 // The load of socket_load.py, for k6: each user sends a message on its WebSocket, and waits for the echo.
 import { Counter } from "k6/metrics";
-import { WebSocket } from "k6/websockets";
+import { WebSocket } from "k6/experimental/websockets";
 
 const { URL: url, USERS: users, SECONDS: seconds, THINK: think, PER_VU: perVu } = __ENV;
 export const options = { scenarios: { echo: { executor: "per-vu-iterations", vus: users / perVu, maxDuration: `${2 * seconds}s` } } };

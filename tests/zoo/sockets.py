@@ -90,6 +90,9 @@ if __name__ == "__main__":
             assert not killed or killed["summary"]["faults"][0]["time_to_recover"] >= 1e9, killed["summary"]["faults"]
     for kind in ("pause", "stop", "reset", "blackhole"):
         check(kind, chat(NODE, f"kind = '{kind}'", "timeout = '2s'"))
+    # A pause adds users to the senders, which must not spread their messages over so many connections that none overtakes another.
+    pause = "kind = 'kill'\n[[fault]]\nname = 'p'\nkind = 'pause'\nat = '500ms'\nfor = '700ms'"
+    check("a pause and a kill", chat(NODE, pause), "reorder")
     check("slow", chat(NODE, "kind = 'slow'\ndelay = '200ms'"))
     for twin in ("none", "drop"):
         check("agents", chat(NODE), twin, ["--agents=2"])

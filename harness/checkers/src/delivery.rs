@@ -53,7 +53,7 @@ impl Checker for Delivery {
             metrics.extend(listening.duplicates_none.then_some(Metric::Duplicated));
 
             for (kind, violations) in &found.violations {
-                let finding = finding(&load.name, *kind, violations, found.patience, trial)?;
+                let finding = finding(&load.name, *kind, violations, trial)?;
                 let name = match kind {
                     Kind::Lost => "lost",
                     Kind::Duplicated => "duplicated",
@@ -94,10 +94,18 @@ fn doubt_about(name: &str, found: &Findings, listening: &Listening) -> Option<Do
     } else if found.deaf > 0 && listening.loses_none {
         (
             format!(
-                "{} connection(s) of `{name}` stayed open and got no message at all, so nothing shows that they were subscribed",
+                "{} connection(s) of `{name}` got no message for longer than `listen.within` after they were opened, so nothing shows that they were subscribed",
                 found.deaf
             ),
-            "if their steps do subscribe, the server has lost all their messages",
+            "if their steps do subscribe, the server has lost those messages; if it subscribes so slowly, raise `within`",
+        )
+    } else if found.overdue > 0 && listening.loses_none {
+        (
+            format!(
+                "{} message(s) had not reached a listener of `{name}` when its connection ended, although later ones had",
+                found.overdue
+            ),
+            "lengthen `phases.measure`, and the time before a fault; with `listen.fifo`, such a message is lost",
         )
     } else if found.is_cut {
         (
@@ -106,10 +114,8 @@ fn doubt_about(name: &str, found: &Findings, listening: &Listening) -> Option<Do
         )
     } else if found.repeats_all {
         (
-            format!(
-                "every message reached `{name}` more than once, which may be in messages of different kinds"
-            ),
-            "name a text of the right kind in `listen.containing`",
+            format!("every message reached `{name}` more than once, or has its id twice"),
+            "unless the server duplicates all, put `{{ id }}` only once into what it passes on, or name the right kind of message in `listen.containing`",
         )
     } else {
         return None;
@@ -151,13 +157,7 @@ fn covered(name: &str, found: &Findings, listening: &Listening, has_faults: bool
 }
 
 /// Counts the `violations` of one kind, and explains the first of them.
-fn finding(
-    name: &str,
-    kind: Kind,
-    violations: &[Violation],
-    patience: u64,
-    trial: &Trial<'_>,
-) -> Result<Finding> {
+fn finding(name: &str, kind: Kind, violations: &[Violation], trial: &Trial<'_>) -> Result<Finding> {
     let mut first = violations.to_vec();
     first.sort_unstable();
     first.truncate(EXAMPLES);
@@ -172,8 +172,7 @@ fn finding(
         let [earlier, later] = violation.times.map(seconds);
         let detail = match kind {
             Kind::Lost => format!(
-                "it never reached {listener}, which got other messages from {earlier} on, and was served until {later}, at least {} after it",
-                seconds(patience)
+                "it never reached {listener}, which got other messages from {earlier} on, and was served until {later}"
             ),
             Kind::Duplicated => format!("it reached {listener} at {earlier} and again at {later}"),
             Kind::Reordered => format!(

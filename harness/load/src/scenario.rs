@@ -98,6 +98,10 @@ impl Behavior for ScenarioUsers<'_> {
         self.steps.has_websockets()
     }
 
+    fn keeps_to_few_users(&self) -> bool {
+        self.has_websockets() && !self.steps.scenario.socket_uses.senders.is_empty()
+    }
+
     fn websocket(&mut self, user: u32) -> Option<&mut tally_clients::WebSocket> {
         self.users
             .get_mut(user as usize)?

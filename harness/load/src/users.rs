@@ -115,7 +115,7 @@ struct Users<'a> {
     partial: BTreeMap<u32, Response>,
     /// The ids of the users that are thinking, by the due time of their next request.
     due_queue: BinaryHeap<Reverse<(u64, u32)>>,
-    /// In an open loop: the users without an iteration, the longest idle first.
+    /// In an open loop: the users without an iteration, in the order in which they get the next.
     idle: VecDeque<u32>,
     /// How many users an open loop has before any is used again: one for each row that its login takes.
     users_before_reuse: usize,
@@ -429,7 +429,11 @@ impl<'a> Users<'a> {
         self.behavior.end(user);
         if self.is_open_loop {
             self.set_active(user, false);
-            self.idle.push_back(user);
+            if self.behavior.keeps_to_few_users() {
+                self.idle.push_front(user);
+            } else {
+                self.idle.push_back(user);
+            }
         } else {
             self.schedule_iteration(user, free_at);
         }

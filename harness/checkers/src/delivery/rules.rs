@@ -5,12 +5,15 @@
 //! between, so that all it had was passed on. A message is *accepted* once the service has acknowledged it, a listener has it, or
 //! its sender's socket was served after its pong.
 //!
-//! A socket is *owed* a message that was sent after it was subscribed, and accepted before it was last served.
+//! A socket is *owed* a message that was sent after it was subscribed, and accepted before it was last served. Where order
+//! is promised, it is also owed one that it has got the successor of.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{Deliveries, Listening, SentMessage, Socket, Window};
 
+/// A message that was overtaken is not suspected before this many nanoseconds have passed.
+const MIN_OVERDUE: u64 = 250_000_000;
 /// By how many nanoseconds the clocks of two agents may differ.
 const CLOCK_MARGIN: u64 = 5_000_000;
 
@@ -37,11 +40,12 @@ pub(super) struct Violation {
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) violations: BTreeMap<Kind, Vec<Violation>>,
-    pub(super) patience: u64,
     pub(super) delivered: u64,
     pub(super) delivered_after_faults: u64,
     pub(super) owed_after_faults: u64,
-    /// The deliveries that were owed and never made, whether or not they are promised.
+    /// The messages that were overtaken and are overdue, but not owed yet.
+    pub(super) overdue: u64,
+    /// The deliveries that were owed and never made, if they are not promised.
     pub(super) missed: u64,
     /// The deliveries that had to follow an earlier one.
     pub(super) ordered: u64,
@@ -49,6 +53,8 @@ pub(super) struct Findings {
     pub(super) deaf: u64,
     /// Whether a socket got more than was noted.
     pub(super) is_cut: bool,
+    /// Whether some message arrived once.
+    has_single: bool,
     /// Whether messages must not be duplicated, and none arrived only once.
     pub(super) repeats_all: bool,
 }
@@ -57,18 +63,22 @@ fn has_fault(faults: &[Window], from: u64, to: u64) -> bool {
     faults.iter().any(|fault| fault.from <= to && from < fault.to)
 }
 
-/// The last time at which `socket` was served, and the last at which the server answered on it.
-fn last_served(socket: &Socket, patience: u64, faults: &[Window]) -> Option<[u64; 2]> {
+/// The times at which something came from the server.
+fn signs(socket: &Socket) -> impl Iterator<Item = u64> {
     let arrivals = socket.heard.iter().map(|(_, at)| *at);
-    let mut signs: Vec<u64> = socket.answers.iter().copied().chain(arrivals).collect();
+    socket.answers.iter().copied().chain(arrivals)
+}
+
+/// The last time at which `socket` was served.
+fn last_served(socket: &Socket, patience: u64, faults: &[Window]) -> Option<u64> {
+    let mut signs: Vec<u64> = signs(socket).collect();
     signs.sort_unstable();
-    let served = signs.iter().rev().find(|at| {
+    signs.iter().rev().copied().find(|at| {
         let next = signs.partition_point(|later| *later < at.saturating_add(patience));
         signs
             .get(next)
-            .is_some_and(|later| !has_fault(faults, **at, *later))
-    });
-    Some([*served?, *signs.last()?])
+            .is_some_and(|later| !has_fault(faults, *at, *later))
+    })
 }
 
 /// Examines the sockets of the `load` that is `listening`.
@@ -106,23 +116,23 @@ pub(super) fn examine(
         .filter_map(|(number, socket)| Some((*number, last_served(socket, patience, faults)?)))
         .collect();
 
-    // Each accepted message with the time of that, in the order in which they were sent.
+    // Each message with the time at which it was accepted, in the order in which they were sent.
     let messages = deliveries.messages.get(&listening.sender).into_iter().flatten();
-    let accepted = messages.filter_map(|(id, message)| {
+    let sent = messages.map(|(id, message)| {
         let was_served = |done: &u64| {
             message
                 .socket
                 .and_then(|socket| served.get(&socket))
-                .is_some_and(|[at, _]| done <= at)
+                .is_some_and(|at| done <= at)
         };
         let done = message
             .done
             .filter(|done| listening.is_acknowledged || was_served(done));
-        let at = done.into_iter().chain(first_arrivals.get(id).copied()).min()?;
-        Some((*id, message, at))
+        let at = done.into_iter().chain(first_arrivals.get(id).copied()).min();
+        (*id, message, at)
     });
-    let mut accepted: Vec<_> = accepted.collect();
-    accepted.sort_by_key(|(_, message, _)| message.sent);
+    let mut sent: Vec<_> = sent.collect();
+    sent.sort_by_key(|(_, message, _)| message.sent);
 
     let faults_end = faults
         .iter()
@@ -130,102 +140,141 @@ pub(super) fn examine(
         .filter(|end| *end < u64::MAX)
         .max()
         .unwrap_or(0);
-    let mut found = Findings {
-        patience,
-        ..Findings::default()
-    };
-    let mut has_single = false;
+    let mut found = Findings::default();
+    // The messages that are missing although a later one of their sender came, and that are not owed yet.
+    let mut skipped = Vec::new();
     for (number, socket) in sockets() {
         if socket.is_cut {
             found.is_cut = true;
             continue;
         }
         let live = || deliveries.live(*number, listening);
-        let arrivals = found.compare(*number, live(), listening, faults_end, &mut has_single);
-        let (Some(&[until, last]), Some(opened)) = (served.get(number), socket.opened) else {
+        let got = found.compare(*number, live(), listening, faults_end);
+        let (Some(opened), Some(last)) = (socket.opened, signs(socket).max()) else {
             continue;
         };
+        let until = served.get(number).copied().unwrap_or(0);
         let subscribed = live().next().map(|(.., at)| at);
-        let from = subscribed.unwrap_or(opened + patience) + CLOCK_MARGIN;
-        let later = accepted[accepted.partition_point(|(_, message, _)| message.sent < from)..].iter();
-        let later = later.take_while(|(_, message, _)| message.sent <= until);
-        let mut owed = later.filter(|(_, message, at)| *at <= until && message.socket != Some(*number));
-        let Some(subscribed) = subscribed else {
-            found.deaf += u64::from(owed.next().is_some());
-            continue;
-        };
-        for (id, message, _) in owed {
-            found.owed_after_faults += u64::from(message.sent >= faults_end);
-            let is_missed = !arrivals.contains_key(id);
-            found.missed += u64::from(is_missed);
-            if is_missed && listening.loses_none {
-                found.add(Kind::Lost, message, *number, None, [subscribed, last]);
+        let from = subscribed.unwrap_or(u64::MAX).min(opened + patience) + CLOCK_MARGIN;
+        let later = sent[sent.partition_point(|(_, message, _)| message.sent < from)..].iter();
+        let later = later.take_while(|(_, message, _)| message.sent <= last);
+        let mut is_deaf = false;
+        for (id, message, accepted) in later.filter(|(_, message, _)| message.socket != Some(*number)) {
+            let is_missed = !got.arrivals.contains_key(id);
+            let is_owed = accepted.is_some_and(|at| at <= until);
+            let Some(subscribed) = subscribed.filter(|at| at + CLOCK_MARGIN <= message.sent) else {
+                is_deaf |= is_owed && is_missed && !has_fault(faults, opened, message.sent);
+                continue;
+            };
+            let violation = Violation::of(message, *number, None, [subscribed, last]);
+            found.owed_after_faults += u64::from(is_owed && message.sent >= faults_end);
+            if is_missed && is_owed {
+                found.add(Kind::Lost, violation);
+            } else if is_missed && got.has_overtaken(message) {
+                skipped.push((violation, last - message.sent));
             }
         }
+        found.deaf += u64::from(is_deaf);
     }
-    if !has_single && found.violations.remove(&Kind::Duplicated).is_some() {
-        found.repeats_all = true;
+
+    if listening.fifo && !found.violations.contains_key(&Kind::Reordered) {
+        // It could no longer come in order.
+        for (violation, _) in skipped {
+            found.add(Kind::Lost, violation);
+        }
+    } else {
+        let overdue = listening.within.min(MIN_OVERDUE.max(3 * longest));
+        found.overdue = skipped.iter().filter(|(_, waited)| *waited > overdue).count() as u64;
     }
+    if !listening.loses_none {
+        found.missed = found
+            .violations
+            .remove(&Kind::Lost)
+            .map_or(0, |all| all.len() as u64);
+    }
+    found.repeats_all = !found.has_single && found.violations.remove(&Kind::Duplicated).is_some();
     found
 }
 
-impl Findings {
-    fn add(&mut self, kind: Kind, message: &SentMessage, socket: u32, other: Option<u64>, times: [u64; 2]) {
-        let violation = Violation {
+impl Violation {
+    const fn of(message: &SentMessage, socket: u32, other: Option<u64>, times: [u64; 2]) -> Self {
+        Self {
             op: message.op,
             socket,
             other,
             times,
-        };
+        }
+    }
+}
+
+/// What one socket got.
+#[derive(Default)]
+struct Got<'a> {
+    /// By message: when it first arrived, and how often it did.
+    arrivals: BTreeMap<u32, (u64, u32)>,
+    /// For each sending socket, the message that was sent last of those that have arrived. All of HTTP is one sender.
+    newest: BTreeMap<Option<u32>, (&'a SentMessage, u64)>,
+}
+
+impl Got<'_> {
+    /// Whether a message has arrived that its sender sent after the success of `message`.
+    fn has_overtaken(&self, message: &SentMessage) -> bool {
+        let newest = self.newest.get(&message.socket);
+        message.done.is_some() && newest.is_some_and(|(other, _)| precedes(message, other))
+    }
+}
+
+impl Findings {
+    fn add(&mut self, kind: Kind, violation: Violation) {
         self.violations.entry(kind).or_default().push(violation);
     }
 
-    /// Compares what a socket got `live` with what it got before. Returns when each message first arrived, and how often it did.
-    /// Sets `has_single` if one arrived once.
+    /// Compares each message that a socket got `live` with those before it.
     fn compare<'a>(
         &mut self,
         socket: u32,
         live: impl Iterator<Item = (u32, &'a SentMessage, u64)>,
         listening: &Listening,
         faults_end: u64,
-        has_single: &mut bool,
-    ) -> BTreeMap<u32, (u64, u32)> {
-        let mut arrivals = BTreeMap::new();
-        // For each sending socket, the message that was sent last of those that have arrived. All of HTTP is one sender.
-        let mut newest = BTreeMap::<Option<u32>, (&SentMessage, u64)>::new();
-        let mut subscribed = None;
+    ) -> Got<'a> {
+        let mut got = Got::default();
+        let (mut subscribed, mut compared) = (None, Vec::new());
         for (id, message, at) in live {
-            let (first, count) = arrivals.entry(id).or_insert((at, 0));
+            let (first, count) = got.arrivals.entry(id).or_insert((at, 0));
             *count += 1;
             if *count == 1 {
                 self.delivered += 1;
                 self.delivered_after_faults += u64::from(message.sent >= faults_end);
             }
             // What was sent while it subscribed may come both live and in a replay.
-            if message.is_repeated || message.sent < *subscribed.get_or_insert(at) + CLOCK_MARGIN {
+            if message.sent < *subscribed.get_or_insert(at) + CLOCK_MARGIN || message.is_repeated {
                 continue;
             }
             if *count == 2 && listening.duplicates_none {
-                self.add(Kind::Duplicated, message, socket, None, [*first, at]);
+                self.add(
+                    Kind::Duplicated,
+                    Violation::of(message, socket, None, [*first, at]),
+                );
             }
-            if *count > 1 || !listening.fifo {
+            if *count > 1 {
                 continue;
             }
-            let (other, other_at) = newest.entry(message.socket).or_insert((message, at));
-            if precedes(message, other) {
-                self.add(Kind::Reordered, message, socket, Some(other.op), [*other_at, at]);
+            compared.push(id);
+            let (other, other_at) = got.newest.entry(message.socket).or_insert((message, at));
+            if listening.fifo && precedes(message, other) {
+                self.add(
+                    Kind::Reordered,
+                    Violation::of(message, socket, Some(other.op), [*other_at, at]),
+                );
             }
             self.ordered += u64::from(precedes(message, other) || precedes(other, message));
             if message.sent > other.sent {
                 (*other, *other_at) = (message, at);
             }
         }
-        // The last of them may have been cut off from its twin.
-        let last = arrivals.values().map(|(first, _)| *first).max();
-        *has_single |= arrivals
-            .values()
-            .any(|(first, count)| *count == 1 && Some(*first) != last);
-        arrivals
+        // The last may have been cut off from its twin.
+        self.has_single |= compared.iter().rev().skip(1).any(|id| got.arrivals[id].1 == 1);
+        got
     }
 }
 

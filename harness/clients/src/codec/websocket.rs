@@ -120,11 +120,14 @@ impl Framer {
         while let State::Open(context) = &mut self.state {
             // Reading also answers pings.
             match context.read(buffers)? {
-                Frame::Text(text) => match self.rules.answers.iter().find(|(asked, _)| *asked == *text) {
-                    Some((_, answer)) => context.write(buffers, Frame::text(answer))?,
-                    None => push(decoded, INCOMING_ID, SWITCHED, text.as_bytes()),
-                },
-                Frame::Binary(bytes) => push(decoded, INCOMING_ID, SWITCHED, &bytes),
+                frame @ (Frame::Text(_) | Frame::Binary(_)) => {
+                    let (is_text, bytes) = (frame.is_text(), frame.into_data());
+                    match (self.rules.answers.iter()).find(|(asked, _)| asked.as_bytes() == bytes) {
+                        Some((_, answer)) if is_text => context.write(buffers, Frame::text(answer))?,
+                        Some((_, answer)) => context.write(buffers, Frame::binary(answer.clone()))?,
+                        None => push(decoded, INCOMING_ID, SWITCHED, &bytes),
+                    }
+                }
                 Frame::Pong(number) if !verb.waits() && *number == self.pings.to_be_bytes() => {
                     push(decoded, id, SWITCHED, &[]);
                 }
@@ -306,6 +309,12 @@ mod tests {
             // The opcodes of the pong, the heartbeat's answer and the close. Each frame has a mask of four bytes.
             assert_eq!([answers[0], answers[6], answers[13]], [0x8a, 0x81, 0x88]);
         }
+    }
+
+    #[test]
+    fn a_binary_heartbeat_gets_a_binary_answer() {
+        let (found, answer) = responses("WAIT", b"\x82\x012", 9).unwrap();
+        assert_eq!((found.len(), answer[0]), (0, 0x82));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tally_clients::Response;
+use tally_clients::{Response, SWITCHED};
 use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, Status, Values};
 
 use super::PreparedRequest;
@@ -20,7 +20,9 @@ pub(super) fn may_be_call(request: &Request) -> bool {
     let line = request.line();
     let parameters = ["query=", "method=", "extensions="];
     request.syntax.is_none()
-        && (line.starts_with("POST ") || parameters.iter().any(|name| line.contains(name)))
+        && (line.starts_with("POST ")
+            || request.needs_websocket()
+            || parameters.iter().any(|name| line.contains(name)))
 }
 
 impl PreparedRequest {
@@ -44,7 +46,7 @@ impl PreparedRequest {
     /// The status of a response, or [`BODY_ERROR`]. Fails if the target's `error` cannot be evaluated.
     pub(crate) fn try_status(&self, response: &Response) -> Result<Status, String> {
         let status = self.protocol.status(response);
-        if !status.is_success() {
+        if !status.is_success() && status != Status::Http(SWITCHED) {
             return Ok(status);
         }
         let Some(condition) = self.error_condition.as_ref() else {
@@ -85,7 +87,8 @@ impl PreparedRequest {
 
     /// The field in which a successful response has a standard error; none if the target has an `error` of its own.
     fn standard_error_field(&self, response: &Response) -> Option<&'static str> {
-        if self.error_condition.is_some() || !matches!(self.protocol.status(response), Status::Http(200..300))
+        if self.error_condition.is_some()
+            || !matches!(self.protocol.status(response), Status::Http(SWITCHED | 200..300))
         {
             return None;
         }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tally_clients::{Exchange, Response, SWITCHED};
-use tally_history::{Completion, Messages, Outcome, Status};
+use tally_history::{Completion, Messages, Outcome};
 use tally_request::CheckOutcome;
 
 use super::step::Steps;
@@ -60,7 +60,7 @@ impl SocketLife {
         steps: Steps<'_>,
         (index, message): (usize, u32),
         session: &mut Session,
-        Exchange { sent, .. }: &Exchange,
+        Exchange { sent, response }: &Exchange,
         done: &mut Completion,
     ) -> bool {
         let uses = &steps.scenario.socket_uses;
@@ -95,7 +95,9 @@ impl SocketLife {
             }));
         }
 
-        let is_open = done.status == Some(Status::Http(SWITCHED));
+        let is_open = response
+            .as_ref()
+            .is_some_and(|response| response.status() == SWITCHED);
         if is_open && done.outcome == Outcome::Ok {
             self.alive_at = sent.sent_ns.unwrap_or(self.alive_at);
         } else if !is_open && !opens && done.outage_cause().is_some() {

@@ -107,6 +107,12 @@ pub(crate) trait Behavior: Send {
         false
     }
 
+    /// Whether an open loop is to reuse the user that was idle last. Consecutive messages then share a connection, on which
+    /// their order is known.
+    fn keeps_to_few_users(&self) -> bool {
+        false
+    }
+
     /// The WebSocket of a user, once it has one.
     fn websocket(&mut self, _user: u32) -> Option<&mut tally_clients::WebSocket> {
         None

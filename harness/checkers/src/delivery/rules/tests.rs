@@ -25,6 +25,8 @@ enum Defect {
     Has(Kind),
     /// Nothing is passed on from some time.
     FallsSilent,
+    /// One message in seven is missing, but only just before the end.
+    DropsAtTheEnd,
 }
 
 fn record(id: u32, load: u16, sent: u64, done: Option<u64>, messages: Messages) -> RequestRecord {
@@ -59,7 +61,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
         to: from + (100 + random.below(3_000)) * MS,
     };
     let (is_kill, is_http, replays) = (random.below(2) == 0, random.below(2) == 0, random.below(2) == 0);
-    let (lag, gap) = ((1 + random.below(900)) * MS, (20 + random.below(60)) * MS);
+    let (lag, gap) = ((1 + random.below(900)) * MS, (20 + random.below(40)) * MS);
     let listening = Listening {
         sender: (0, Some(0)),
         is_acknowledged: is_http || random.below(2) == 0,
@@ -117,6 +119,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
             let is_late = at > fault.to + 2_000 * MS;
             match defect.filter(|_| is_late) {
                 Some(Defect::FallsSilent) => {}
+                Some(Defect::DropsAtTheEnd) if id % 7 == 0 && at > END - 1_000 * MS => {}
                 Some(Defect::Has(Kind::Lost)) if id % 7 == 0 => {}
                 Some(Defect::Has(Kind::Duplicated)) if id % 7 == 0 => heard.extend([(id, at); 2]),
                 Some(Defect::Has(Kind::Reordered)) if id % 7 == 0 => {
@@ -173,7 +176,10 @@ fn a_correct_broker_is_tested_and_not_accused() {
 #[test]
 fn each_defect_is_found_as_what_it_is() {
     let defects = [Kind::Lost, Kind::Duplicated, Kind::Reordered].map(|kind| (Defect::Has(kind), kind));
-    for (defect, kind) in defects.into_iter().chain([(Defect::FallsSilent, Kind::Lost)]) {
+    for (defect, kind) in defects.into_iter().chain([
+        (Defect::FallsSilent, Kind::Lost),
+        (Defect::DropsAtTheEnd, Kind::Lost),
+    ]) {
         for seed in 0..100 {
             let found = simulate(seed, Some(defect));
             assert!(

@@ -57,7 +57,7 @@ impl Verb {
 /// What is done with each message as it arrives.
 #[derive(Debug, Default)]
 pub struct MessageRules {
-    /// Heartbeats of the application: each text, and the answer that it gets. Nothing else sees them.
+    /// Heartbeats of the application: each message, and the answer that it gets. Nothing else sees them.
     pub answers: Vec<(String, String)>,
     /// The ids to note, if any: what stands before their number, and what after it.
     pub ids: Option<(Finder<'static>, String)>,
@@ -66,7 +66,7 @@ pub struct MessageRules {
 }
 
 impl MessageRules {
-    /// The numbers of the ids in `message`, each once.
+    /// The numbers of the ids in `message`, as often as it has them: a server may put several deliveries into one.
     pub(crate) fn ids_in(&self, message: &[u8]) -> Vec<u32> {
         let is_wanted = |_: &_| (self.containing.as_ref()).is_none_or(|text| text.find(message).is_some());
         let Some((before, after)) = self.ids.as_ref().filter(is_wanted) else {
@@ -78,7 +78,6 @@ impl MessageRules {
             let (digits, rest) = rest.split_at(rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
             if rest.starts_with(after.as_bytes())
                 && let Ok(Ok(number)) = str::from_utf8(digits).map(str::parse)
-                && !numbers.contains(&number)
             {
                 numbers.push(number);
             }
@@ -98,7 +97,7 @@ mod tests {
             ..MessageRules::default()
         };
         let message = br#"["run-7-2", "run-7-2", "run-8-1", "run--2", "run-99999999999-2", "xrun-9-2y"]"#;
-        assert_eq!(rules.ids_in(message), [7, 9]);
+        assert_eq!(rules.ids_in(message), [7, 7, 9]);
         rules.containing = Some(Finder::new("chat").into_owned());
         assert!(rules.ids_in(message).is_empty());
     }
