@@ -65,12 +65,21 @@ fn a_declared_error_neither_acknowledges_nor_loses_a_write() {
 
 #[test]
 fn a_page_that_replaces_the_service_during_the_read_back_proves_no_loss() {
-    for (status, page) in [(200, r#"{"data": "Maintenance"}"#), (404, "no route")] {
+    let maintenance = r#"{"data": "Maintenance"}"#;
+    // The last page ends with the first write after it has begun.
+    for (status, page, ends) in [
+        (200, maintenance, false),
+        (404, "no route", false),
+        (200, maintenance, true),
+    ] {
         let state = Mutex::new((0, BTreeMap::new()));
         let server = MockServer::on("127.0.0.1:0", move |request| {
             let (method, path, body) = parts(request);
             let (reads, items) = &mut *state.lock().unwrap();
-            *reads += u32::from(method == "GET" && !is_rehearsed(path));
+            *reads += i32::from(method == "GET" && !is_rehearsed(path));
+            if ends && method == "PUT" && *reads > 3 {
+                *reads = i32::MIN;
+            }
             if *reads > 3 {
                 return reply(status, page);
             } else if method == "PUT" {
@@ -81,7 +90,11 @@ fn a_page_that_replaces_the_service_during_the_read_back_proves_no_loss() {
             })
         });
         let done = read_back(&server, WRITES, &[]);
-        says(&done.expect(3), "what responds in place of the service");
+        if ends {
+            done.expect_of_run(0);
+        } else {
+            says(&done.expect(3), "what responds in place of the service");
+        }
     }
 }
 

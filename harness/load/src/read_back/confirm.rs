@@ -232,7 +232,9 @@ impl Reader<'_> {
                 && self.is_any_missed(pass, found, |evidence| evidence.own_row().is_foreign)?;
         }
         let may_be_full = first.passed_by_absence && !second.encore.is_some_and(|encore| encore.has_grown);
-        if first.has_held || (second.encore).is_some_and(|encore| encore.works.unwrap_or(!first.has_lapsed)) {
+        // After a lapse, the service may have come back only for the second rehearsal, so the misses are read again.
+        let works_again = second.encore.is_some_and(|encore| encore.works != Some(false));
+        if first.has_held || (works_again && !first.has_lapsed) {
             writes.remove_all(&self.record_deferred(first.deferred));
         }
         *pass.unproven.get_mut() = second;
