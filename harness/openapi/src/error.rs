@@ -29,6 +29,11 @@ pub enum Error {
     /// All that `--only` chose was left out. This is the first of them.
     #[error("none of the chosen operations can be sent: {}: {}", .0.operation, .0.reason)]
     NothingToSend(LeftOut),
+    /// A service that loses everything would pass the kill.
+    #[error(
+        "no write can be read back, so a kill could not show a loss; import it without the command to see why and add a `[[check]]`, or choose reads with `--only GET`"
+    )]
+    NoReadBack,
     /// The load would not reach the program that is killed.
     #[error("nothing says where the command listens; give --url, or put `{{{{ port }}}}` into the command")]
     NoPort,

@@ -86,12 +86,11 @@ enum Source<'d> {
     Chosen(String, Option<Place<'d>>),
 }
 
-/// The field that tells the item and its versions from all others.
+/// The value that tells the item and its versions from all others.
 struct Mark<'a, 'd> {
-    field: &'a Field<'d>,
     variable: String,
-    /// The placeholder for a new value. None if the field is the key, which never changes.
-    generator: Option<String>,
+    /// The field, and the placeholder for a new value. None if the mark is the key, which never changes.
+    changing: Option<(&'a Field<'d>, String)>,
     check: String,
 }
 
@@ -177,9 +176,9 @@ impl<'d> Draft<'_, 'd> {
                 }
             }
         }
-        if let Some(generator) = &mark.generator {
+        if let Some((field, generator)) = &mark.changing {
             set.push((mark.variable.clone(), generator.clone()));
-            given.push((mark.field.place.clone(), mark.variable.clone()));
+            given.push((field.place.clone(), mark.variable.clone()));
         }
         let step = self.step("create", self.resource.create, Some(Effect::Write), &given)?;
         Ok(Step {
@@ -192,10 +191,8 @@ impl<'d> Draft<'_, 'd> {
     /// Gives the item a new mark. It repeats the keys that it has to send, so that the item stays where it is.
     fn update(&self, operation: usize, keys: &[Key<'d>], mark: &Mark<'_, 'd>) -> Result<Step, Reason> {
         let fields = fields::of_request(&self.builder.resources.operations[operation], &self.resource.noun)?;
-        let marked = fields
-            .iter()
-            .find(|field| field.name == mark.field.name)
-            .filter(|_| mark.generator.is_some());
+        let (changing, _) = mark.changing.as_ref().ok_or(Reason::KeepsMark)?;
+        let marked = fields.iter().find(|field| field.name == changing.name);
         let marked = marked.ok_or(Reason::KeepsMark)?;
         let generator = pattern::unique(&marked.schema).ok_or(Reason::KeepsMark)?;
         let mut given = vec![(marked.place.clone(), mark.variable.clone())];
@@ -394,9 +391,8 @@ impl<'d> Draft<'_, 'd> {
             };
             let stays = !updatable.iter().any(|other| other.name == field.name);
             let mark = Mark {
-                field,
                 variable,
-                generator,
+                changing: generator.map(|generator| (field, generator)),
                 check,
             };
             Some(((class, stays, free_text), mark))
@@ -406,7 +402,19 @@ impl<'d> Draft<'_, 'd> {
             .iter()
             .filter_map(candidate)
             .min_by_key(|(rank, _)| *rank);
-        best.map(|(_, mark)| mark).ok_or(Reason::NoMark)
+        // A creation without such a field may still have a key of its own choice in its path.
+        let in_path = || {
+            let key = keys
+                .iter()
+                .rfind(|key| matches!(key.source, Source::Chosen(_, None)))?;
+            let shown = shown.iter().find(|field| field.name == key.field)?;
+            Some(Mark {
+                check: format!("{} == {}", json_path(&shown.place)?, key.variable),
+                variable: key.variable.clone(),
+                changing: None,
+            })
+        };
+        best.map(|(_, mark)| mark).or_else(in_path).ok_or(Reason::NoMark)
     }
 }
 

@@ -110,6 +110,11 @@ impl Plan {
             }
         }
 
+        let reads_back = planner.loads.iter().any(|load| !load.read_backs.is_empty());
+        if writes && !reads_back && !settings.command.is_empty() {
+            return Err(Error::NoReadBack);
+        }
+
         let steps = || planner.loads.iter().flat_map(|load| &load.steps);
         let sent: BTreeSet<usize> = steps().filter_map(|step| step.operation).collect();
         let mut needs = Needs::default();

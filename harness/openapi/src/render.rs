@@ -134,6 +134,10 @@ impl File {
                     "rate",
                     &format!("{}/s", (iterations * 1e3).floor().max(1.0) / 1e3),
                 );
+                // At constant rates, all loads would send at the same instants.
+                if load_count > 1 {
+                    self.entry("pattern", "poisson");
+                }
             }
         }
         if load.is_independent && load.steps.len() > 1 {

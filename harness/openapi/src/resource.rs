@@ -111,11 +111,14 @@ impl<'d> Resources<'d> {
         let operations = self.operations;
         for &read in reads {
             let item = &*operations[read].shape;
-            let post = item
+            // Some services have `POST /orders` and `GET /order/{id}`.
+            let collections = item
                 .strip_suffix("/{}")
-                .and_then(|collection| self.routes.get(&(collection, "POST")));
-            let post = post
-                .filter(|post| operations[**post].may_create() && !self.is_item(&operations[**post].shape));
+                .map(|path| [path.to_owned(), format!("{path}s")]);
+            let post =
+                (collections.iter().flatten()).find_map(|path| self.routes.get(&(&**path, "POST")).copied());
+            let post =
+                post.filter(|post| operations[*post].may_create() && !self.is_item(&operations[*post].shape));
             let keyed = ["POST", "PUT"]
                 .into_iter()
                 .filter_map(|method| self.routes.get(&(item, method)))
@@ -124,7 +127,11 @@ impl<'d> Resources<'d> {
                     keyed.mentions("create creates upsert")
                         || (keyed.method == "PUT" && keyed.node["responses"].get("201").is_some())
                 });
-            if let Some(&create) = post.or(keyed) {
+            // Beside a `POST` that creates the item at its own path, that of the collection may create several.
+            let own_post = keyed.filter(|keyed| {
+                operations[**keyed].method == "POST" && !operations[**keyed].mentions("update updates")
+            });
+            if let Some(create) = own_post.copied().or(post).or(keyed.copied()) {
                 self.add(create, read, &Value::Null);
             }
         }

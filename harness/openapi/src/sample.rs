@@ -16,7 +16,7 @@ use crate::operation::Operation;
 use crate::pattern;
 use crate::resource::Resources;
 use crate::schema::{Kind, MAX_NAME, Schema};
-use crate::words::{ends_in, is_id, quoted, variable, words};
+use crate::words::{ends_in, is_among, is_id, quoted, variable, words};
 
 /// The most values in the requests of one operation, and how deep they nest.
 const MAX_VALUES: usize = 500;
@@ -333,7 +333,9 @@ impl<'a, 'd> Sampler<'a, 'd> {
             return Ok(Sample::variable(&self.reference(&name), schema));
         }
         // A reference may also be named only after what it refers to: `"author": 7`, `"from_account": "DE02"`.
-        let may_be_key = schema.type_name() == Some("integer")
+        // But a number that may be zero, or has a default, is an amount.
+        let is_amount = schema.count("minimum") == Some(0) || schema.get("default").is_number();
+        let may_be_key = (schema.type_name() == Some("integer") && !is_amount)
             || schema.format() == "uuid"
             || (example.is_some() && !ends_in(name, NAMES));
         if may_be_key && let Some(variable) = self.created(name) {
@@ -426,11 +428,16 @@ fn text(schema: &Schema<'_>, name: &str) -> Option<Text> {
         "" if ends_in(name, "url uri") => "uri",
         format => format,
     };
+    // A service may refuse a period that is empty or over.
+    let is_end = (words(name).iter())
+        .any(|word| is_among(word, "end ends until to due deadline expires expiry expiration"));
     Some(match format {
         "email" | "idn-email" => around("", "@example.com"),
         "uri" | "url" | "iri" | "uri-reference" => around("https://example.com/", ""),
         "hostname" | "idn-hostname" => around("", ".example.com"),
+        "date-time" if is_end => placeholder("now + 1d"),
         "date-time" => placeholder("now"),
+        "date" if is_end => placeholder("now.date + 1d"),
         "date" => placeholder("now.date"),
         "time" => "12:00:00Z".into(),
         "duration" => "PT1H".into(),

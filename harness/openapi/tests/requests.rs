@@ -212,4 +212,22 @@ fn a_command_adds_a_kill_and_a_rate_is_shared_by_the_requests() {
     );
     // Two loads, each with three requests and a quarter of a deletion.
     assert_eq!(found.file["load"][1]["rate"].as_str(), Some("4/s"));
+    assert_eq!(found.file["load"][1]["pattern"].as_str(), Some("poisson"));
+}
+
+#[test]
+fn a_kill_needs_a_read_back_unless_only_reads_are_wanted() {
+    let description = api(&[json!({ "/jobs": { "get": {}, "post": {} } })]).to_string();
+    let with = |only: &[&str]| Settings {
+        command: strings(&["./server", "{{ port }}"]),
+        only: strings(only),
+        ..settings()
+    };
+    for only in [&[][..], &["POST /jobs"]] {
+        assert_eq!(
+            try_import(&description, &with(only)).err(),
+            Some(Error::NoReadBack)
+        );
+    }
+    assert!(try_import(&description, &with(&["GET"])).is_ok());
 }

@@ -177,3 +177,39 @@ paths:
     );
     assert_eq!(found.get("city", 1, "check"), "json('$.title') == city_mark");
 }
+
+#[test]
+fn a_key_in_the_path_of_a_creation_is_its_mark() {
+    let read = json!({ "responses": { "200": content(&item(json!({}))) } });
+    let found = import(&api(&[json!({
+        "/groups": { "post": { "summary": "Create several groups" } },
+        "/groups/{name}": { "get": read, "post": { "summary": "Create a group" } },
+    })]));
+    assert_eq!(found.requests("group")[0], "POST /groups/{{ group_key }}");
+    assert_eq!(found.get("group", 1, "check"), "json('$.name') == group_key");
+}
+
+#[test]
+fn an_item_may_be_read_under_the_singular_of_its_collection() {
+    let time = json!({ "type": "string", "format": "date-time" });
+    let schema =
+        item(json!({ "startsAt": time, "endsAt": time, "note": { "type": "integer", "minimum": 0 } }));
+    let response = json!({ "200": content(&schema) });
+    let found = import(&api(&[
+        notes(),
+        json!({
+            "/silences": { "post": { "requestBody": content(&schema), "responses": response } },
+            "/silence/{id}": { "get": { "responses": response } },
+        }),
+    ]));
+    // Its `note` is an amount, so no note is created for it.
+    assert_eq!(
+        found.requests("silence"),
+        ["POST /silences", "GET /silence/{{ silence_id }}"]
+    );
+    let body = found.get("silence", 0, "body");
+    assert!(
+        body.contains(r#""endsAt": "{{ now + 1d }}""#) && body.contains(r#""startsAt": "{{ now }}""#),
+        "{body}"
+    );
+}
