@@ -191,6 +191,22 @@ def files(ports: Ports, count: int) -> Iterator[Feature]:
     yield Feature(f"a table of {10 * count:,} rows", Command((TALLY, "validate", file)), "Python's `csv`", reader)
 
 
+def descriptions(ports: Ports, resources: int) -> Iterator[Feature]:
+    fields = {f"field{n}": {"type": "string", "description": "What the field means. " * 8} for n in range(40)}
+    schemas, paths = {}, {}
+    for n in range(resources):
+        schemas[f"Kind{n}"] = {"type": "object", "required": ["name"], "properties": {"id": {"type": "integer"}, "name": {"type": "string"}, **fields}}
+        body = {"description": "it", "content": {"application/json": {"schema": {"$ref": f"#/components/schemas/Kind{n}"}}}}
+        key = {"name": "id", "in": "path", "required": True, "schema": {"type": "integer"}}
+        paths[f"/kinds{n}"] = {"post": {"requestBody": body, "responses": {"201": body}}}
+        paths[f"/kinds{n}/{{id}}"] = {"get": {"parameters": [key], "responses": {"200": body}}}
+    servers = [{"url": f"http://127.0.0.1:{ports.http1}"}]
+    text = json.dumps({"openapi": "3.0.3", "info": {"title": "kinds", "version": "1"}, "servers": servers, "paths": paths, "components": {"schemas": schemas}})
+    file = write(f"openapi-{resources}.json", text)
+    reader = python("import json, sys; json.load(open(sys.argv[1]))", file)
+    yield Feature(f"`import` of a description of {len(text) / 1e6:.1f} MB", Command((TALLY, "import", file)), "Python's `json`", reader)
+
+
 def stored_runs(ports: Ports, milliseconds: int) -> Iterator[Feature]:
     name = f"stored-{milliseconds}"
     address = f"http://127.0.0.1:{ports.http1}/empty"
@@ -222,6 +238,8 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
         yield from steps(ports, count)
     for count in (100, 10_000):
         yield from files(ports, count)
+    for resources in (10, 1_100):
+        yield from descriptions(ports, resources)
     for milliseconds in (100, 3_000):
         yield from stored_runs(ports, milliseconds)
     for writes in (100, 2_000 * scale):
