@@ -44,7 +44,7 @@ enum Command {
     Hunt(hunt::Hunt),
     /// Write an experiment file to start from.
     Init(init::Init),
-    /// Create an experiment from an OpenAPI description, a HAR file, curl commands or a trace.
+    /// Create an experiment from OpenAPI, HAR, curl commands or a trace.
     Import(import::Import),
     /// Check experiment files without running anything.
     Validate(validate::Validate),
