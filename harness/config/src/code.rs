@@ -32,7 +32,7 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0508", "A comparison does not depend on the run: it has two constants, a ratio above 1, or a division by 0."),
     ("F0509", "There is no such function. The functions are p50 to p99.99, avg, min, max, median, rate, count and sum."),
     ("F0601", "A fault starts or ends outside the measure phase. `at` counts from the start of that phase, so changing the warm-up does not move faults."),
-    ("F0602", "Two faults overlap on the same victim. Their effects and recoveries could not be told apart."),
+    ("F0602", "Two faults overlap on the same victim. Their effects and recoveries would be indistinguishable."),
     ("F0604", "A burst or a stage is outside the measure phase."),
     ("F0605", "A trial has more than 500,000,000 requests (5,000,000 on the platform), or a fault is repeated more than 100 times."),
     ("F0701", "The target has nothing that this fault could affect, such as a leader with `protocol = \"none\"`."),
