@@ -1,5 +1,6 @@
 //! Decides where the requests go.
 
+use http::Uri;
 use serde_json::Value;
 
 use crate::document::{elements, entries};
@@ -89,32 +90,16 @@ fn stated_urls(root: &Value) -> Vec<String> {
 
 /// The origin and the path of a URL. The origin is empty if there is none, or it is not that of a plain HTTP server.
 fn split(url: &str) -> (&str, &str) {
-    let Some((scheme, rest)) = url.split_once("//") else {
+    let Some((_, rest)) = url.split_once("//") else {
         return ("", url);
     };
-    let authority = rest.split('/').next().unwrap_or(rest);
-    let (origin, path) = url.split_at(url.len() - rest.len() + authority.len());
-    let is_plain = !authority.is_empty()
-        && authority
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_.:[]".contains(c));
-    (
-        if is_plain && matches!(scheme, "http:" | "https:") {
-            origin
-        } else {
-            ""
-        },
-        path,
-    )
+    let (origin, path) = url.split_at(url.len() - rest.len() + rest.find('/').unwrap_or(rest.len()));
+    let is_http = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https"));
+    let is_plain = !origin.contains('@') && origin.parse().is_ok_and(is_http);
+    (if is_plain { origin } else { "" }, path)
 }
 
 /// Only chooses among the servers. The run decides where load may go.
 fn is_local(origin: &str) -> bool {
-    let authority = origin.split_once("//").map_or("", |(_, authority)| authority);
-    let has_host = |host| {
-        authority
-            .strip_prefix(host)
-            .is_some_and(|port| port.is_empty() || port.starts_with(':'))
-    };
-    ["localhost", "127.0.0.1", "[::1]"].into_iter().any(has_host)
+    (origin.parse()).is_ok_and(|uri: Uri| matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]")))
 }

@@ -10,8 +10,6 @@ use tally_tables::TableError;
 use tally_trial::TrialError;
 use toml::Value;
 
-use crate::experiment_file::{file, table, text};
-
 /// A framework may build its description on the first request, which takes a while for a large API.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const BY_HAND: &str = "download the description, and import the file";
@@ -24,11 +22,8 @@ pub(super) fn is_url(source: &str) -> bool {
 /// The origin of `url`, and the text that it returns. No redirect is followed, because that could leave the host.
 pub(super) fn download(url: &str, allowed_hosts: &[String]) -> Result<(String, String), TableError> {
     let url = Url::parse(url).map_err(|(problem, help)| TableError::new(problem, help))?;
-    let origin = format!(
-        "{}://{}",
-        if url.secure { "https" } else { "http" },
-        url.authority()
-    );
+    let scheme = if url.secure { "https" } else { "http" };
+    let origin = format!("{scheme}://{}", url.authority());
     let experiment = as_experiment(&origin, allowed_hosts)?;
     let service = experiment
         .service()
@@ -74,21 +69,11 @@ pub(super) fn download(url: &str, allowed_hosts: &[String]) -> Result<(String, S
 
 /// An experiment that loads `origin`, so that the download obeys the same rules as a run.
 fn as_experiment(origin: &str, allowed_hosts: &[String]) -> Result<Experiment, TableError> {
-    let hosts = Value::Array(allowed_hosts.iter().map(|host| text(host)).collect());
-    let load = table([
-        ("name", text("get")),
-        ("rate", text("10/s")),
-        ("request", text("GET /")),
-    ]);
-    let safety = (!allowed_hosts.is_empty()).then(|| ("safety", table([("hosts", hosts)])));
-    let keys = [
-        ("version", Value::Integer(1)),
-        ("name", text("download")),
-        ("phases", table([("measure", text("10s"))])),
-        ("target", table([("url", text(origin))])),
-        ("load", Value::Array(vec![load])),
-    ];
-    let source =
-        file(keys.into_iter().chain(safety)).map_err(|(problem, help)| TableError::new(problem, help))?;
-    super::written::parse(&source)
+    let (url, hosts) = (Value::from(origin), Value::from(allowed_hosts.to_vec()));
+    let safety = (!allowed_hosts.is_empty()).then(|| format!("safety.hosts = {hosts}"));
+    let load = "load = [{ name = 'get', rate = '10/s', request = 'GET /' }]";
+    super::written::parse(&format!(
+        "version = 1\nname = 'download'\nphases.measure = '10s'\ntarget.url = {url}\n{load}\n{}",
+        safety.unwrap_or_default()
+    ))
 }
