@@ -34,7 +34,7 @@ properties:
 "#;
 
 /// Logs each change before it responds, except that `lossy` forgets the updates. `misleading` returns the id of the board
-/// that was there before.
+/// that was there before, and `strict` has a rule for updates that the description lacks.
 const SERVER: &str = r#"
 import json, sys, threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -53,6 +53,8 @@ class Boards(BaseHTTPRequestHandler):
             return 401, None
         if item and item["style"] != '{{ env.API_TOKEN }} "a"\n':
             return 422, None
+        if (flaw, method) == ("strict", "PUT"):
+            return 400, "a title is for ever, " + self.headers["Authorization"]
         if method == "POST":
             item["id"] = len(items) + 1
             path += f"/{item['id']}"
@@ -126,6 +128,59 @@ fn a_wrong_key_fails_a_step_and_changes_no_other_item() {
         shown.contains("board.read-board") && !shown.contains("PUT "),
         "{shown}"
     );
+}
+
+#[test]
+fn steps_that_never_work_are_all_named_and_accuse_nobody() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let sandbox = Sandbox::new();
+    let said = |flaw: &str| {
+        let done = run(&sandbox, flaw, &[]).expect(3);
+        (done.out + &done.err)
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let strict = said("strict");
+    for part in [
+        "`board.update-board`: PUT",
+        "`card.update-card`: PUT",
+        "400 \"a title is for ever",
+    ] {
+        assert!(strict.contains(part), "{part}: {strict}");
+    }
+    assert!(!strict.contains("open-sesame"), "{strict}");
+    let misleading = said("misleading");
+    assert!(misleading.contains("`board.read-board`: GET"), "{misleading}");
+}
+
+#[test]
+fn a_read_that_never_works_fails_only_a_load_that_is_not_inferred() {
+    let sandbox = Sandbox::new();
+    let server = MockServer::on("127.0.0.1:0", |request| match request.split(' ').nth(1) {
+        Some("/off") => response("501 Not Implemented", "", b""),
+        _ => response("200 OK", "", b"{}"),
+    });
+    sandbox.write(
+        "api.yaml",
+        "openapi: 3.1.0\npaths: {/off: {get: {}}, /on: {get: {}}}",
+    );
+    let url = format!("http://{}", server.address);
+    let import = [
+        "import", "api.yaml", "--for", "1s", "--url", &url, "--out", "api.toml",
+    ];
+    sandbox.tally(&import).expect(0);
+    let done = sandbox.tally(&["run", "api.toml"]).expect(3);
+    let said = done.out + &done.err;
+    assert!(
+        said.contains("reads.get-off") && !said.contains("reads.get-on"),
+        "{said}"
+    );
+    let stated = std::fs::read_to_string(sandbox.path("api.toml")).unwrap();
+    sandbox.write("api.toml", &stated.replace("inferred = true", ""));
+    sandbox.tally(&["run", "api.toml"]).expect(1);
 }
 
 #[test]

@@ -120,6 +120,11 @@ impl BoundLoad {
         }
     }
 
+    /// Whether its steps are guesses, which the rehearsal must see work.
+    pub(crate) fn is_inferred(&self) -> bool {
+        self.scenario.iter().any(|scenario| scenario.spec.is_inferred)
+    }
+
     pub(crate) fn has_login(&self) -> bool {
         let scenario = self.scenario.as_ref();
         scenario.is_some_and(|scenario| !scenario.spec.login.is_empty())

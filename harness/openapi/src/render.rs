@@ -43,7 +43,7 @@ pub(crate) fn experiment(plan: &Plan, server: &Server, title: &str, settings: &S
     };
 
     file.line(&format!("# From the description of {}.", quoted(title)));
-    file.line("# Its steps are inferred: `tally run --once` with this file shows which of them work.");
+    file.line("# Its steps are inferred, so a run first tries each. `tally run --once` shows their requests and responses.");
     for (variable, purpose) in &plan.variables {
         file.line(&format!("# Set {variable} to {purpose}."));
     }
@@ -119,6 +119,7 @@ impl File {
     fn load(&mut self, load: &Load, amount: Amount, load_count: usize) {
         self.line("\n[[load]]");
         self.entry("name", &load.name);
+        self.line("inferred = true");
         match amount {
             Amount::FewUsers => self.line("users = 2\nthink = \"20ms..80ms\""),
             Amount::Rate(requests) => {

@@ -164,7 +164,7 @@ pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Exit
     if imported.lacks_url {
         output.note("the description names no server: give --url, or change `url` in the experiment");
     } else if let Some(file) = &args.out {
-        output.note(&format!("next: tally run {} --once", file.display()));
+        output.note(&format!("next: tally run {}", file.display()));
     }
     exit
 }

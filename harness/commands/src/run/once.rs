@@ -139,6 +139,8 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
         match &mut spec.scenario {
             Some(scenario) => {
                 iterations = 1;
+                // The step that would end the trial in its rehearsal is the one to show.
+                scenario.is_inferred = false;
                 // The phase must be long enough for all pauses of the scenario.
                 let pauses = scenario.pauses(spec.think.unwrap_or(Think::NONE).max);
                 measure = measure.max(pauses.min(Duration::from_hours(24)));

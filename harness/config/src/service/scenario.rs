@@ -59,6 +59,9 @@ pub struct Scenario {
     /// Whether an expired login is an error like any other, instead of being renewed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logs_in_once: bool,
+    /// Whether its steps are guesses, which must work in the rehearsal before their failures count against the service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_inferred: bool,
     /// After how long a login may end, if the experiment says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<Duration>,

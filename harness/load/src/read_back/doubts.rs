@@ -141,6 +141,21 @@ pub(super) fn never_held(
     )
 }
 
+/// The doubt about the inferred steps that never worked, each with its name and its last exchange.
+pub(super) fn never_worked(steps: &[(String, String)]) -> Option<Doubt> {
+    let steps: Vec<String> = steps
+        .iter()
+        .map(|(name, how)| format!("`{name}`: {how}"))
+        .collect();
+    let remedy = "correct or remove each such step, or import again with `--skip 'METHOD /path'`; if a step is right, the service is broken, and the run fails once you remove `inferred`";
+    let cause = format!(
+        "{} inferred step(s) never worked before the load: {}",
+        steps.len(),
+        steps.join("; ")
+    );
+    (!steps.is_empty()).then(|| Doubt::new(cause, remedy))
+}
+
 /// A doubt if the trial had a disk fault and no check compares content. Such a fault can leave an item empty or torn,
 /// which a check of the status does not notice.
 fn unread_content_doubt(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doubt> {

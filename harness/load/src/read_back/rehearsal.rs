@@ -23,7 +23,7 @@ use tally_trial::TrialError;
 use self::item::Item;
 use self::witness::Witness;
 use super::control::UNWRITTEN_NUMBER;
-use super::doubts::unmarked_load_doubt;
+use super::doubts::{never_worked, unmarked_load_doubt};
 use super::{Pace, Reader};
 use crate::empty_reply::Empty;
 use crate::outcome;
@@ -76,20 +76,23 @@ struct Rehearsal<'a> {
     branches: BTreeMap<usize, u32>,
     /// The steps that have succeeded.
     succeeded_steps: BTreeSet<usize>,
+    /// The latest failure of each step of an inferred scenario: its request and the response.
+    failures: BTreeMap<usize, String>,
     /// The requests so far, apart from the reads.
     steps_sent: usize,
 }
 
 impl Reader<'_> {
-    /// Rehearses every load that has a read-back, and stores what the checks saw. Returns why the trial should not begin, if a
-    /// check never held or knows its items by no mark. A read is repeated for `timeout` while no reply says anything about the item.
+    /// Rehearses every load that has a read-back or is inferred, and stores what the checks saw. Returns why the trial should not
+    /// begin, if an inferred step never worked, or a check never held or knows its items by no mark. A read is repeated for `timeout` while no reply says anything about the item.
     ///
     /// # Errors
     /// If requests cannot be sent at all.
     pub fn rehearse(&self, timeout: Duration) -> Result<Option<Doubt>, TrialError> {
-        let mut doubt = None;
+        let (mut doubt, mut wrong_guesses) = (None, Vec::new());
         for (index, load) in (0..).zip(&self.loads.loads) {
-            if load.read_backs.is_empty() || doubt.is_some() {
+            // All inferred loads are tried, so that their user learns of every wrong guess at once.
+            if !load.is_inferred() && (load.read_backs.is_empty() || doubt.is_some()) {
                 continue;
             }
 
@@ -108,8 +111,12 @@ impl Reader<'_> {
                 .iter_mut()
                 .for_each(Witness::forget_if_misled_by_numbers);
             if has_tried_all_writes && !has_old_items && !self.cx.is_cancelled() {
-                doubt = rehearsal.witnesses.iter().find_map(Witness::never_held);
+                doubt = doubt.or_else(|| rehearsal.witnesses.iter().find_map(Witness::never_held));
             }
+            let failures = std::mem::take(&mut rehearsal.failures).into_iter();
+            let failures = failures.filter(|(step, _)| !rehearsal.succeeded_steps.contains(step));
+            wrong_guesses
+                .extend(failures.map(|(step, how)| (format!("{}.{}", load.name, load.step_name(step)), how)));
             if doubt.is_none() {
                 rehearsal.read_planned_keys(true)?;
             }
@@ -118,6 +125,7 @@ impl Reader<'_> {
             doubt = doubt.or_else(|| unmarked_load_doubt(load).filter(|_| has_held));
         }
 
+        let doubt = never_worked(&wrong_guesses).or(doubt);
         self.note_doubt(doubt.clone());
         self.store_rehearsal();
         Ok(doubt)
@@ -251,6 +259,7 @@ impl<'a> Rehearsal<'a> {
             login: None,
             branches: BTreeMap::new(),
             succeeded_steps: BTreeSet::new(),
+            failures: BTreeMap::new(),
             steps_sent: 0,
         }
     }
@@ -443,7 +452,14 @@ impl<'a> Rehearsal<'a> {
             };
             let done = record.done.clone();
             reader.record_extra(position, record);
-            if !goes_on || (effect.is_some() && !done.is_acknowledged()) {
+            let has_ended = !goes_on || (effect.is_some() && !done.is_acknowledged());
+            if self.load.is_inferred() && (has_ended || done.cause.is_some()) {
+                self.failures.insert(step, walk.last_exchange(&done));
+                if !has_ended {
+                    continue;
+                }
+            }
+            if has_ended {
                 break ending_of(&done);
             }
 

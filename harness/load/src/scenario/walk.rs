@@ -8,12 +8,13 @@ use tally_base::nanos;
 use tally_clients::{Exchange, Hop, Response, Script, StreamEnd, WebSocket};
 use tally_config::{Effect, REHEARSED_REQUESTS};
 use tally_core::Context;
-use tally_history::{Op, RequestRecord};
+use tally_history::{Cause, Completion, Op, RequestRecord};
 use tally_request::Random;
 use tally_trial::TrialError;
 
 use super::cursor::{Cursor, Pauses, Stop};
 use super::step::Steps;
+use crate::outcome::describe;
 use crate::requests::program::Instruction;
 use crate::requests::{RequestPosition, Session};
 use crate::transport::Transport;
@@ -250,6 +251,25 @@ impl<'a> Walk<'a> {
             RequestRecord { op, done },
             is_complete || spec.steps[step].continues,
         )))
+    }
+
+    /// The latest step's request line, its response, and why `done` is a failure, with credentials masked.
+    pub(crate) fn last_exchange(&self, done: &Completion) -> String {
+        let Some((step, exchange)) = &self.last_sent else {
+            return String::new();
+        };
+        let step = &self.steps.scenario.steps[*step];
+        let secrets = self.steps.scenario.secrets(&self.steps.values(&self.session));
+        tally_secrets::with_issued(secrets, || {
+            let reason = done.reason.as_ref().filter(|_| done.cause != Some(Cause::Status));
+            let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+            let text = format!(
+                "{} -> {}{reason}",
+                step.line(),
+                describe(exchange, step.request())
+            );
+            tally_secrets::mask(&text).into_owned()
+        })
     }
 
     /// The text of a step's request, with credentials masked.

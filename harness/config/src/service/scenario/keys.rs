@@ -53,6 +53,8 @@ keys! {
         set: Vec<Variable<Structured>> = Kind::Values;
         /// What follows a failed step. Default: `stop`.
         on_failure: Option<OnFailure>;
+        /// The steps are guesses, as those of an [import](../guides/openapi.md). One that never works in the rehearsal ends the trial before its load, as inconclusive.
+        inferred: bool, default false;
         /// The users [listen](../guides/websockets.md#check-delivery) on their WebSockets for the messages of a load: `listen.to = "chat"`.
         listen: Option<Table<Listen>>;
     }

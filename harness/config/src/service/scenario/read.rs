@@ -25,7 +25,8 @@ use crate::service::variables::{
 };
 
 /// The keys that make a load a scenario.
-pub(crate) const KEYS: [&str; 9] = [
+pub(crate) const KEYS: [&str; 10] = [
+    "inferred",
     "listen",
     "stream",
     "steps",
@@ -82,6 +83,7 @@ pub(crate) fn read(
             headers: content.headers.clone(),
             clear_cookies: keys.clear_cookies,
             logs_in_once: !keys.relogin,
+            is_inferred: keys.inferred,
             session: keys.session,
             declares_id: declares_id(load),
             listen: keys.listen.as_ref().map(Listener::of),

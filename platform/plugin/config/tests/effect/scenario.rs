@@ -114,6 +114,11 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
             ["true", "false"],
         ),
         (
+            "inferred",
+            "steps = [{ request = '/' }], inferred = #",
+            ["true", "false"],
+        ),
+        (
             "on_failure",
             "steps = [{ request = '/' }], on_failure = '#'",
             ["stop", "continue"],
