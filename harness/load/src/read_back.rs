@@ -198,7 +198,9 @@ impl Reader<'_> {
     }
 
     fn note_doubt(&self, doubt: Option<Doubt>) {
-        (self.loads.doubts.lock().unwrap_or_else(PoisonError::into_inner)).extend(doubt);
+        let mut doubts = self.loads.doubts.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = doubt.filter(|doubt| !doubts.contains(doubt));
+        doubts.extend(new);
     }
 
     /// When the last fault ended.

@@ -95,6 +95,15 @@ impl BoundLoad {
         captures.any(|(variable, _)| variables.contains(variable))
     }
 
+    /// Whether the request of `step` has one of `variables`.
+    pub(super) fn sends_any(&self, step: usize, variables: &[usize]) -> bool {
+        let mut sent = self
+            .scenario
+            .iter()
+            .flat_map(|scenario| &scenario.steps[step].sent_variables);
+        sent.any(|variable| variables.contains(variable))
+    }
+
     /// Whether `step` does not say which item it means, although the service names them. It may then create one.
     pub(super) fn lacks_key(&self, step: usize) -> bool {
         (self.scenario.as_ref())

@@ -141,13 +141,23 @@ pub(super) fn never_held(
     )
 }
 
+pub(super) fn old_name_stays(load: &BoundLoad, step: &str) -> Doubt {
+    Doubt::new(
+        format!(
+            "an item is still there under its old name, which the step `{}.{step}` removed in the rehearsal",
+            load.name
+        ),
+        "unless the service may keep an old name for a time, it has lost that part of the step",
+    )
+}
+
 /// The doubt about the inferred steps that never worked, each with its name and its last exchange.
 pub(super) fn never_worked(steps: &[(String, String)]) -> Option<Doubt> {
     let steps: Vec<String> = steps
         .iter()
         .map(|(name, how)| format!("`{name}`: {how}"))
         .collect();
-    let remedy = "correct or remove each such step, or import again with `--skip 'METHOD /path'`; if a step is right, the service is broken, and the run fails once you remove `inferred`";
+    let remedy = "correct or remove each such step, or import again and `--skip` its operation, with the path as the description has it; if a step is right, the service is broken, and the run fails once you remove `inferred`";
     let cause = format!(
         "{} inferred step(s) never worked before the load: {}",
         steps.len(),

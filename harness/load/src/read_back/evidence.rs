@@ -398,6 +398,20 @@ impl<'a> Evidence<'a> {
             && claims.compared(own) != claims.compared(later)
     }
 
+    /// The step that took this write's name from the item for good, if it did so at once in the rehearsal.
+    pub(super) fn renaming_step(&self) -> Option<&str> {
+        let (claims, own) = (&self.claims, self.subject.own);
+        let renames = |later: &usize| {
+            claims.entry(*later).is_some_and(|entry| entry.moves)
+                && claims.versions[*later].is_acknowledged
+                && claims.places[*later..]
+                    .iter()
+                    .all(|place| *place != claims.places[own])
+        };
+        let later = self.later_versions().find(renames)?;
+        (self.subject.check.rehearsed_delay().is_zero()).then(|| self.step_name(later))
+    }
+
     /// Notes that the write was found, which shows that the check works after such steps.
     pub(super) fn learn(&self, has_content: bool) {
         let (subject, claims) = (self.subject, &self.claims);

@@ -6,6 +6,7 @@ use tally_history::Found;
 
 use super::confirm::Proof;
 use super::control::{EmptyReply, demands_absence};
+use super::doubts::old_name_stays;
 use super::evidence::Evidence;
 use super::pending::Pending;
 use super::subject::Subject;
@@ -46,6 +47,14 @@ impl Reader<'_> {
         };
 
         pending.needs_follow_up = false;
+        if std::mem::take(&mut pending.reads_old_name) {
+            pending.names_tried = 0;
+            let step = evidence
+                .renaming_step()
+                .filter(|_| has_content && evidence.own_row().holds());
+            self.note_doubt(step.map(|step| old_name_stays(subject.load, step)));
+            return judgement(Found::Kept, String::new(), Proof::Full);
+        }
         // An empty reply that passes the check is set aside until it is known how the service reports a missing item.
         let passes_empty = !has_content && evidence.own_row().holds();
         pending.is_undecided = passes_empty && pass.empty_reply == EmptyReply::Undecided;
@@ -86,7 +95,7 @@ impl Reader<'_> {
             pending.needs_follow_up = true;
             return judgement(Found::Unknown, finding.why, Proof::Full);
         }
-        pending.names_tried = 0;
+        let is_newest_name = std::mem::take(&mut pending.names_tried) == 0;
         if finding.found == Found::Kept {
             evidence.learn(has_content);
         }
@@ -94,6 +103,13 @@ impl Reader<'_> {
         let proof =
             self.set_aside_if_unproven(pass, (subject, pending.write), exchange, (&evidence, &finding));
         self.track(pass, subject, pending, exchange, finding.found);
+        // A rename promises two things. The new name has been found, and the old one must be gone.
+        let is_settled =
+            finding.found == Found::Kept && matches!(proof, Proof::Full) && !pending.needs_follow_up;
+        if is_settled && is_newest_name && !pass.is_early && evidence.renaming_step().is_some() {
+            pending.names_tried = (subject.names().len() - 1) as u8;
+            (pending.reads_old_name, pending.needs_follow_up) = (true, true);
+        }
         judgement(finding.found, finding.why, proof)
     }
 

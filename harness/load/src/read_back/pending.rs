@@ -35,6 +35,8 @@ pub(super) struct Pending {
     pub(super) server_errors: u32,
     /// How many reads of a renamed item have missed it; see [`Pending::with_values`].
     pub(super) names_tried: u8,
+    /// It was found under its newest name, and the next read only shows whether its own is gone.
+    pub(super) reads_old_name: bool,
     /// The write was read in the current round.
     pub(super) was_read: bool,
     /// The write needs no further read.

@@ -6,6 +6,7 @@
 
 mod item;
 mod planned_keys;
+mod relation;
 mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,6 +111,12 @@ impl Reader<'_> {
                 .witnesses
                 .iter_mut()
                 .for_each(Witness::forget_if_misled_by_numbers);
+            doubt = doubt.or_else(|| {
+                rehearsal
+                    .witnesses
+                    .iter()
+                    .find_map(|witness| witness.harm.clone())
+            });
             if has_tried_all_writes && !has_old_items && !self.cx.is_cancelled() {
                 doubt = doubt.or_else(|| rehearsal.witnesses.iter().find_map(Witness::never_held));
             }

@@ -50,6 +50,8 @@ pub(crate) struct BoundStep {
     pub(crate) sets_compared_variable: bool,
     /// Its request has a key that the service assigned, so it addresses an item that exists.
     pub(crate) sends_key: bool,
+    /// The indices of the variables in its request.
+    pub(crate) sent_variables: Vec<usize>,
     /// The other values of the iteration that a read-back compares, and their sources, as far as they are in its request.
     pub(crate) compared_in_request: Vec<Name>,
 }
@@ -131,6 +133,7 @@ impl BoundStep {
             wait: step.wait.as_ref().map(|wait| wait.bind(scope)).transpose()?,
             sets_compared_variable: false,
             sends_key: false,
+            sent_variables: variable_indices(request.templates().flat_map(Template::names), scope).collect(),
             compared_in_request: Vec::new(),
         })
     }

@@ -12,6 +12,7 @@ use tally_request::CellType;
 use tally_trial::TrialError;
 
 use super::item::Item;
+use super::relation::{Relation, relation};
 use crate::empty_reply::Empty;
 use crate::outcome::{self, operands};
 use crate::read_back::claims::{Claims, Row, key};
@@ -81,6 +82,10 @@ pub(super) struct Witness<'a> {
     sufficient_steps: BTreeSet<usize>,
     /// The steps that sent a number of the rehearsal, and whose write the check then missed.
     missed_with_number: BTreeSet<usize>,
+    /// The steps that name the item before theirs, and were seen to leave it where it is.
+    sparing_steps: BTreeSet<usize>,
+    /// A step has ended an item that it is not about, so that no load could be judged.
+    pub(super) harm: Option<Doubt>,
 }
 
 /// The facts of a claim that differ between two rows. Its marks count only for a declared step that shows in no other way,
@@ -119,6 +124,8 @@ impl<'a> Witness<'a> {
             confirmed_steps: BTreeMap::new(),
             sufficient_steps: BTreeSet::new(),
             missed_with_number: BTreeSet::new(),
+            sparing_steps: BTreeSet::new(),
+            harm: None,
         }
     }
 
@@ -283,11 +290,34 @@ impl<'a> Witness<'a> {
             .enumerate()
             .filter(|(age, other)| *age < MAX_RECENT_PLACES || **other == 0);
         for (_, &other) in followed {
+            // The old name of a renamed item may go later than the new one comes.
+            let step = versions[last].step;
+            let may_leave = place == last
+                && other == claims.places[last - 1]
+                && !self.check.is_listing
+                && !self.sparing_steps.contains(&step)
+                && self.row(&claims, last - 1, old_replies.get(&other)).is_shown
+                && relation(item, self.check, &claims, last - 1) == Relation::Names;
             let judge = |reply: &Exchange| {
                 let row = claims.row(other, reply, self.view.missing);
-                (row.found, row.is_shown)
+                (
+                    row.found,
+                    if may_leave {
+                        row.found != Found::Unknown && !row.is_shown
+                    } else {
+                        row.is_shown
+                    },
+                )
             };
-            let reply = item.read_until((self.check, other), Duration::ZERO, judge)?;
+            let wait = if may_leave {
+                self.check.within
+            } else {
+                Duration::ZERO
+            };
+            let reply = item.read_until((self.check, other), wait, judge)?;
+            if may_leave && self.row(&claims, other, reply.as_ref()).is_shown {
+                self.sparing_steps.insert(step);
+            }
             self.view.replies.extend(reply.map(|reply| (other, reply)));
         }
 
@@ -521,7 +551,24 @@ impl<'a> Witness<'a> {
         let is_revived = |(version, (_, after)): &(usize, (Row, Row))| {
             after.is_shown && self.view.removed.contains(&claims.items[*version])
         };
-        let problem = if load.lacks_key(step) && earlier.iter().any(is_revived) {
+        // A step without a key, such as one that empties a cart, may be about any item.
+        let has_own_key = is_new_place || load.sends_any(step, &self.check.key_variables);
+        let is_harmed = |(version, (before, after)): &(usize, (Row, Row))| {
+            let seems_moved = is_new_place && claims.items[*version] == claims.items[last];
+            let newest = claims.of_item(*version).rfind(|other| *other < last);
+            has_own_key
+                && before.holds()
+                && (seems_moved || after.found.is_miss())
+                && !self.check.is_listing
+                && newest.is_some_and(|newest| relation(item, self.check, claims, newest) == Relation::None)
+        };
+        let is_harmful = earlier.iter().any(is_harmed);
+        let problem = if is_harmful {
+            Some((
+                "removes or changes an earlier item, which its request does not name",
+                "if the step renames that item, compare a value that it keeps; if the service replaces items on purpose, write one in each iteration; otherwise the service has lost it",
+            ))
+        } else if load.lacks_key(step) && earlier.iter().any(is_revived) {
             Some((
                 "may create an item that gets the id of a deleted one, and has its values",
                 "give each item values of its own, as with `{{ uuid }}`",
@@ -539,7 +586,9 @@ impl<'a> Witness<'a> {
         if let Some((what, remedy)) = problem {
             let cause = format!("the step `{}.{}` {what}", load.name, load.step_name(step));
             if self.table.unclear_steps.insert(step) {
-                self.table.doubts.push(Doubt::new(cause, remedy));
+                let doubt = Doubt::new(cause, remedy);
+                self.harm = self.harm.take().or(is_harmful.then(|| doubt.clone()));
+                self.table.doubts.push(doubt);
             }
             self.view.is_blind = true;
             return;

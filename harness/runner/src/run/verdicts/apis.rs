@@ -359,6 +359,8 @@ fn plain() -> Case {
         reuses_ids: false,
         rival: None,
         reads_last_name: false,
+        has_unrelated_names: false,
+        is_old_name_slow: false,
         read: Read::ById,
         delay: Delay::None,
         login: None,

@@ -102,6 +102,10 @@ pub(super) enum Defect {
     StoresNothing,
     /// Each creation whose number is a multiple of this one removes the newest item, and gets its id.
     Replaces(usize),
+    /// The second write of an iteration removes the item of the first.
+    RemovesSibling,
+    /// Under load, a rename leaves the item under its old name too.
+    KeepsOldNames,
     /// After the load, every read gets 500.
     FailsReads,
     /// The same for the items from before the crash.
@@ -148,6 +152,10 @@ pub(super) struct Case {
     pub(super) rival: Option<Rival>,
     /// The check always asks for the name that the last step gives, and so finds nothing before that step.
     pub(super) reads_last_name: bool,
+    /// The name of the second item has nothing of that of the first.
+    pub(super) has_unrelated_names: bool,
+    /// After a rename, the old name still finds the item for a moment.
+    pub(super) is_old_name_slow: bool,
     pub(super) read: Read,
     pub(super) delay: Delay,
     pub(super) login: Option<Login>,
@@ -280,6 +288,8 @@ impl Case {
             reuses_ids: false,
             rival: None,
             reads_last_name: false,
+            has_unrelated_names: false,
+            is_old_name_slow: false,
             rename: None,
             is_slow_to_load: false,
             reads_early: false,
@@ -407,6 +417,9 @@ impl Case {
             Some(Rival::LookAlikeStep) => format!("{rival_step}{uncaptured}\n"),
             Some(Rival::SecondWrite) if self.has_server_ids => {
                 format!("{rival_step}effect = 'write'\n{create}\n")
+            }
+            Some(Rival::SecondWrite) if self.has_unrelated_names => {
+                rival_step.clone() + &SECOND_NAMED_WRITE.replace("{{ id }}-second", "{{ uuid }}")
             }
             // The id is in the body of the first write only, but the second item shows it too.
             Some(Rival::SecondWrite) if self.delete.is_none() => format!(

@@ -79,3 +79,38 @@ fn a_first_write_that_leaves_nothing_to_find_counts_only_if_its_own_value_is_com
     };
     assert_eq!(verdict(&run(&moved).0), Exit::Pass);
 }
+
+#[test]
+fn a_write_may_end_only_an_item_that_it_names() {
+    for (seed, reads_early) in (1..=4).zip([true, false].into_iter().cycle()) {
+        let case = Case {
+            seed,
+            reads_early,
+            has_unrelated_names: true,
+            ..two_items()
+        };
+        assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
+        let broken = Case {
+            defect: Some(Defect::RemovesSibling),
+            ..case
+        };
+        assert_inconclusive(&broken, "`shop.rival` removes or changes an earlier item");
+    }
+}
+
+#[test]
+fn an_old_name_may_go_late_but_not_stay() {
+    for read in [Read::StatusOnly, Read::ById, Read::SearchByPost] {
+        let case = |is_old_name_slow, defect| Case {
+            read,
+            rename: ALWAYS,
+            is_old_name_slow,
+            defect,
+            ..plain()
+        };
+        assert_eq!(verdict(&run(&case(true, None)).0), Exit::Pass, "{read:?}");
+        let lossy = case(true, Some(Defect::LosesAll));
+        assert_eq!(verdict(&run(&lossy).0), Exit::Unsafe, "{read:?}");
+        assert_inconclusive(&case(false, Some(Defect::KeepsOldNames)), "under its old name");
+    }
+}

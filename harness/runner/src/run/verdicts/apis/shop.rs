@@ -312,6 +312,11 @@ impl<'a> Shop<'a> {
         if route == "create" {
             let is_rival = request.contains(RIVAL_HEADER);
             let id = self.assign_id(state, is_rival);
+            if let (true, Some(Defect::RemovesSibling), Some(first)) =
+                (is_rival, case.defect, state.items.last_mut())
+            {
+                first.stored.clear();
+            }
             let mut headers = request.lines().filter_map(|line| line.split_once(": "));
             let name = headers.find(|(header, _)| *header == NAME_HEADER);
             state.items.push(Item {
@@ -421,9 +426,11 @@ impl<'a> Shop<'a> {
         let wants_renamed = key.ends_with(RENAMED);
         let key = key.trim_end_matches(RENAMED);
         let shown = |item: &Item, shows_marked: bool| {
-            let (_, fields) = item.stored.iter().rfind(|(since, _)| *since <= now)?;
+            let (since, fields) = item.stored.iter().rfind(|(since, _)| *since <= now)?;
+            let has_both_names = (case.is_old_name_slow && now < since + LAG)
+                || (case.defect == Some(Defect::KeepsOldNames) && item.is_of_load);
             let is_removed = fields.is_deleted && !(case.is_delete_soft && shows_marked);
-            if is_removed || fields.is_renamed != wants_renamed {
+            if is_removed || (fields.is_renamed != wants_renamed && (wants_renamed || !has_both_names)) {
                 return None;
             }
             if route == "list" && !fields.is_emptied {
