@@ -177,6 +177,15 @@ def steps(ports: Ports, count: int) -> Iterator[Feature]:
     yield Feature(f"`--once`, {count:,} steps", Command((TALLY, "run", file, "--once")), "curl", requests)
 
 
+def scenarios(ports: Ports, count: int) -> Iterator[Feature]:
+    def run(loads: int) -> Command:
+        load = f'rate = "{200 / loads}/s"\nsteps = [{{ request = "GET /empty/a" }}, {{ request = "GET /empty/b" }}]'
+        others = "".join(f'[[load]]\nname = "a{n}"\n{load}\n' for n in range(1, loads))
+        return Command((TALLY, "run", experiment(url(ports.http1), load, others, "4s")))
+
+    yield Feature(f"1,600 requests in {count} scenarios", run(count), f"in {count // 10}", run(count // 10))
+
+
 def files(ports: Ports, count: int) -> Iterator[Feature]:
     def load(name: str, header: str) -> Command:
         draw = random.Random(count)
@@ -236,6 +245,8 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
         yield from plans(ports, measure)
     for count in (10, 1_000):
         yield from steps(ports, count)
+    for count in (40,) if is_quick else (40, 400):
+        yield from scenarios(ports, count)
     for count in (100, 10_000):
         yield from files(ports, count)
     for resources in (10, 1_100):

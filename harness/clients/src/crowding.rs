@@ -7,6 +7,8 @@
 use std::fs::File;
 use std::num::NonZero;
 use std::os::unix::fs::FileExt as _;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use crate::clock::{process_cpu, thread_cpu};
 
@@ -28,6 +30,20 @@ const MIN_IDLE_PERCENT: u64 = 10;
 const NEGLIGIBLE_USE_PERCENT: u64 = 10;
 /// The machine is looked at less often than the thread, because Linux reports idle time in steps of 10 ms.
 const MACHINE_INTERVAL_NS: u64 = 200_000_000;
+/// For how long the sending threads share a sample of the machine.
+const MAX_SAMPLE_AGE: Duration = Duration::from_millis(20);
+
+/// The kernel visits every thread to add up a process's CPU time. If each sending thread asked for it, the cost would grow with
+/// the square of the loads.
+static LATEST_SAMPLE: Mutex<Option<MachineSample>> = Mutex::new(None);
+
+/// The CPU time of this process and the idle time of the machine.
+#[derive(Clone, Copy)]
+struct MachineSample {
+    taken: Instant,
+    process_ns: u64,
+    idle_ns: u64,
+}
 
 /// A sample of a cumulative CPU time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -75,9 +91,23 @@ impl Crowding {
         let is_due = self
             .machine
             .is_none_or(|(last, _)| now >= last.at + MACHINE_INTERVAL_NS);
-        if is_due && let Some(idle) = self.read_idle_ns() {
-            self.observe_machine(Reading::new(now, process_cpu()), idle);
+        if is_due && let Some(sample) = self.sample_machine() {
+            let taken_at = now.saturating_sub(sample.taken.elapsed().as_nanos() as u64);
+            self.observe_machine(Reading::new(taken_at, sample.process_ns), sample.idle_ns);
         }
+    }
+
+    /// A recent sample; none while another thread takes one, because a sending thread must not wait.
+    fn sample_machine(&self) -> Option<MachineSample> {
+        let mut latest = LATEST_SAMPLE.try_lock().ok()?;
+        if latest.is_none_or(|sample| sample.taken.elapsed() > MAX_SAMPLE_AGE) {
+            *latest = Some(MachineSample {
+                idle_ns: self.read_idle_ns()?,
+                process_ns: process_cpu(),
+                taken: Instant::now(),
+            });
+        }
+        *latest
     }
 
     /// Whether the thread should do without real-time priority.

@@ -177,7 +177,11 @@ impl Scanner<'_> {
         (at > start).then_some(at)
     }
 
-    #[inline]
+    #[inline(always)]
+    #[expect(
+        clippy::inline_always,
+        reason = "most tokens are short strings, for which the call costs as much as the scan"
+    )]
     fn string(&mut self, start: usize) -> Option<usize> {
         let (mut at, mut has_escape) = (start + 1, false);
         loop {
