@@ -44,6 +44,8 @@ http {
     location /gzip/ { alias www/; gzip_static always; }
     location = / { return 200; }
     location /empty { return 200; }
+    location /cookies { add_header Set-Cookie a=$request_id; add_header Set-Cookie b=$request_id; return 200; }
+    location /token { return 200 '{"token": "$request_id"}'; }
     # `return` alone would respond before it has read the body.
     location /upload {
       proxy_pass http://self/empty; proxy_http_version 1.1; proxy_pass_request_body off;
@@ -143,7 +145,22 @@ def streams(ports: Ports, events: int, requests: int) -> Iterator[Feature]:
     get = f'request = "GET /{events}.events"'
     counted = closed_loop(url(ports.http1), requests, get)
     searched = closed_loop(url(ports.http1), requests, f"{get}\ncheck = \"count('$[?@.data.n == 5]') == 1\"")
+    write(f"www/{events}.txt", text)
+    download = closed_loop(url(ports.http1), requests, f'request = "GET /{events}.txt"')
+    yield Feature(f"counting {events:,} events", counted, "a download", download)
     yield Feature(f"a JSONPath filter, {events:,} events", searched, "counting them", counted)
+
+
+def sessions(ports: Ports, requests: int) -> Iterator[Feature]:
+    def run(first: str, second: str) -> Command:
+        command = closed_loop(url(ports.http1), requests // 2, f"steps = [{{ {first} }}, {{ {second} }}]")
+        return Command(command.arguments, requests)
+
+    empty, cookies = 'request = "GET /empty"', 'request = "GET /cookies"'
+    yield Feature("two new cookies in each response", run(cookies, cookies), "none", run(empty, empty))
+    login = "request = 'GET /token', capture.token = \"json('$.token')\""
+    tokens = run(login, empty + ', headers.authorization = "Bearer {{ token }}"')
+    yield Feature("a new token in each iteration", tokens, "none", run(empty, empty))
 
 
 def transfers(ports: Ports, size: str, length: int, requests: int) -> Iterator[Feature]:
@@ -216,6 +233,19 @@ def descriptions(ports: Ports, resources: int) -> Iterator[Feature]:
     yield Feature(f"`import` of a description of {len(text) / 1e6:.1f} MB", Command((TALLY, "import", file)), "Python's `json`", reader)
 
 
+def recordings(ports: Ports, count: int) -> Iterator[Feature]:
+    def entry(n: int) -> dict[str, object]:
+        headers = [{"name": "accept", "value": "application/json"}]
+        request = {"method": "GET", "url": f"http://127.0.0.1:{ports.http1}/empty/{n}", "headers": headers}
+        response = {"status": 200, "headers": [], "content": {"mimeType": "application/json", "text": orders(80)}}
+        return {"startedDateTime": "2026-01-01T00:00:00Z", "time": 1, "request": request, "response": response}
+
+    text = json.dumps({"log": {"version": "1.2", "entries": [entry(n) for n in range(count)]}})
+    file = write(f"{count}.har", text)
+    reader = python("import json, sys; json.load(open(sys.argv[1]))", file)
+    yield Feature(f"`import` of a HAR of {len(text) / 1e6:.1f} MB", Command((TALLY, "import", file)), "Python's `json`", reader)
+
+
 def stored_runs(ports: Ports, milliseconds: int) -> Iterator[Feature]:
     name = f"stored-{milliseconds}"
     address = f"http://127.0.0.1:{ports.http1}/empty"
@@ -239,6 +269,7 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
     yield from bodies(ports, "108 KB", 1_170, 600 * scale)
     yield from streams(ports, 20, 3_000 * scale)
     yield from streams(ports, 2_000, 200 * scale)
+    yield from sessions(ports, 6_000 * scale)
     yield from transfers(ports, "1 KB", 1_000, 4_000 * scale)
     yield from transfers(ports, "1 MB", 1_000_000, 300 * scale)
     for measure in ("10s", "10m" if is_quick else "1h"):
@@ -251,6 +282,8 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
         yield from files(ports, count)
     for resources in (10, 1_100):
         yield from descriptions(ports, resources)
+    for count in (10, 1_000):
+        yield from recordings(ports, count)
     for milliseconds in (100, 3_000):
         yield from stored_runs(ports, milliseconds)
     for writes in (100, 2_000 * scale):
