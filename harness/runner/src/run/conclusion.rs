@@ -52,13 +52,20 @@ pub(super) fn conclude(
     let mut report = masked(assemble(experiment, plan, &run.id(), &directory, results, target));
 
     let text = tally_reports::text(&report, crate::registry().report_options());
-    let page = tally_reports::html(&report, crate::registry().report_options());
+    // `--once` prints its exchanges and keeps at most the logs, so nobody would open its page.
+    let mut loads = experiment
+        .service()
+        .into_iter()
+        .flat_map(|service| &service.loads);
+    let has_page = !loads.any(|load| load.is_traced);
+    let page = has_page.then(|| tally_reports::html(&report, crate::registry().report_options()));
     let written = written
         .and_then(|()| run.write_json(Document::Results, &report))
         .and_then(|()| run.write_text(Document::Summary, &text));
     let written = match page {
-        Ok(page) => written.and_then(|()| run.write_text(Document::Report, &page)),
-        Err(error) => {
+        None => written,
+        Some(Ok(page)) => written.and_then(|()| run.write_text(Document::Report, &page)),
+        Some(Err(error)) => {
             output.error(&format!("the page was not made: {error}"), None);
             written
         }
