@@ -41,7 +41,7 @@ jobs:
             full: catalog zoo known-bugs services
           - name: containers
             stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
-            full: kind-autoscalers
+            full: kind-autoscalers kind-sockets
           - name: platform
             stages: build interpreters functions handlers kind-image kind-up kind-platform kind-cleanup kind-down leaks
             full: kind-scaling kind-fixture kind-installed

@@ -25,4 +25,4 @@ sockets.on("connection", (socket, request) => {
     else if (!isFifth || defect !== "drop") pass();
   });
 });
-server.listen({ port, host: "127.0.0.1", backlog: 4096 });
+server.listen({ port, host: process.env.HOST ?? "127.0.0.1", backlog: 4096 });
