@@ -73,7 +73,7 @@ fn add_unseen_steps(stored: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
                 "no check sees the effect of the step `{}.{}`: `{}` gave the same result before and after it",
                 load.name, spec.name, load.read_backs[0].name
             ),
-            "check what that step changes, or remove its `effect`; if a check compares that already, the service ignored the step",
+            "if a check compares what that step changes, the service ignored the step; otherwise compare that, or remove its `effect`, after which nothing checks it",
         ));
     }
 }
@@ -157,7 +157,7 @@ pub(super) fn never_worked(steps: &[(String, String)]) -> Option<Doubt> {
         .iter()
         .map(|(name, how)| format!("`{name}`: {how}"))
         .collect();
-    let remedy = "correct or remove each such step, or import again and `--skip` its operation, with the path as the description has it; if a step is right, the service is broken, and the run fails once you remove `inferred`";
+    let remedy = "correct or remove each such step, or import again and `--skip` its operation, with the path as the description has it; if the service shows a change later or in another form, adapt the step's `check`; without `inferred`, such a step fails the run";
     let cause = format!(
         "{} inferred step(s) never worked before the load: {}",
         steps.len(),

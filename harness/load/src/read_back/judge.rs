@@ -12,7 +12,7 @@ use super::pending::Pending;
 use super::subject::Subject;
 use super::{Pass, Reader, familiar};
 use crate::empty_reply::Empty;
-use crate::scenario::read_back::{may_be_turned_away, review_session};
+use crate::scenario::read_back::{may_be_turned_away, note_hit, review_session};
 
 /// What a response shows of a write.
 pub(super) struct Judgement {
@@ -67,7 +67,9 @@ impl Reader<'_> {
         }
 
         let is_absent = finding.found != Found::Unknown && !evidence.holds_for_any();
-        if let Some(doubt) = objection(pass, subject, exchange, finding.found, is_absent) {
+        let objection = objection(pass, subject, exchange, finding.found, is_absent);
+        pending.is_miss_doubted = objection.is_some() && finding.found.is_miss();
+        if let Some(doubt) = objection {
             (finding.found, finding.why) = (Found::Unknown, doubt.to_owned());
         } else if is_absent && let Some(field) = familiar::strange_field(pass.check, exchange) {
             finding.found = Found::Unknown;
@@ -183,6 +185,11 @@ pub(super) fn objection(
         return Some(
             "it was missing, and a new login changed the read: log in to the same account each time",
         );
+    }
+    if found.is_miss() && subject.was_session_valid(exchange) {
+        return None;
+    } else if let (Found::Kept, false, Some(sent_at)) = (found, is_absent, exchange.sent.sent_ns) {
+        note_hit(scenario, subject.item.user, subject.request().0, sent_at);
     }
     // A login is worth trying after any reply that says nothing, unless its status names another cause.
     let status = (exchange.response.as_ref()).map(|response| pass.check.request.protocol.status(response));

@@ -25,6 +25,8 @@ pub(super) struct Pending {
     /// The reply is empty but passes the check. Only the reply for an item that was never written can show whether
     /// that means "missing".
     pub(super) is_undecided: bool,
+    /// The last read missed it, but did not count, because its user's session may have expired.
+    pub(super) is_miss_doubted: bool,
     /// The history already has an inconclusive read of this write.
     pub(super) has_recorded_unknown: bool,
     /// Reads still fail with server errors after the timeout.

@@ -17,6 +17,8 @@ use crate::transport::Pace;
 
 /// The most writes whose read-back is open at once. A debug build is too slow to reach many, so its batches are small.
 const MAX_OPEN_WRITES: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
+/// The most misses of a round that are kept until it shows whether their sessions had expired. The others are only read again.
+const MAX_DOUBTED_MISSES: usize = 256;
 /// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
 const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
 
@@ -159,13 +161,14 @@ impl Reader<'_> {
         };
 
         let has_timed_out = Cell::new(false);
-        let mut on_response = |exchange: &Exchange| {
+        // Returns whether the response is a miss that its session may explain.
+        let mut examine = |exchange: &Exchange| {
             // A read that Tally stopped, or never sent, says nothing about the service.
             if exchange.sent.failure == Some(Failure::Stopped) {
-                return;
+                return false;
             }
             let Some(sent_at) = exchange.sent.sent_ns else {
-                return;
+                return false;
             };
 
             let pending = &mut group[exchange.sent.n as usize];
@@ -225,11 +228,27 @@ impl Reader<'_> {
                 };
                 list.borrow_mut().insert(pending.write);
             }
+            std::mem::take(&mut pending.is_miss_doubted) && !pass.is_early
+        };
+        let mut doubted = Vec::new();
+        let mut on_response = |exchange: &Exchange| {
+            if examine(exchange) && doubted.len() < MAX_DOUBTED_MISSES {
+                doubted.push(exchange.clone());
+            }
         };
 
         let stop = || self.report_and_check_cancelled(pass, progress) || has_timed_out.get();
         self.transport
             .send(requested.len(), &write_request, pace, &mut on_response, &stop)?;
+        // A miss counts after all if the same session has found other items since.
+        for exchange in &doubted {
+            if self
+                .subject(check, requested[exchange.sent.n as usize].write)
+                .was_session_valid(exchange)
+            {
+                examine(exchange);
+            }
+        }
         Ok(has_timed_out.get())
     }
 

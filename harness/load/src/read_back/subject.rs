@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use tally_clients::Exchange;
 use tally_config::Effect;
 use tally_request::{Name, Values};
 
@@ -13,6 +14,7 @@ use crate::credential_names::is_credential_name;
 use crate::recorder::{AckedWrite, Recorder};
 use crate::requests::table::Path;
 use crate::requests::{BoundLoad, BoundLoads, BoundScenario, Item, ReadBackCheck, Session, Version};
+use crate::scenario::read_back::was_valid_at;
 
 /// The most names under which an item is sought.
 const MAX_NAMES: usize = 8;
@@ -119,6 +121,12 @@ impl<'a> Subject<'a> {
             }
         }
         names
+    }
+
+    /// Whether its user's session was seen to work after `exchange`, and so cannot explain that.
+    pub(super) fn was_session_valid(&self, exchange: &Exchange) -> bool {
+        let (step, at) = (self.request().0, exchange.sent.last_byte_ns);
+        (self.scenario).is_some_and(|scenario| was_valid_at(scenario, self.item.user, step, at))
     }
 
     /// Whether a new login has changed what the check asks for. That happens if each login registers an account and

@@ -42,6 +42,29 @@ pub(crate) fn may_be_turned_away(scenario: &BoundScenario, user: u32, is_redirec
     is_redirected && !is_usual
 }
 
+/// Notes that a read which was sent `at` this time has found an item of `step`.
+pub(crate) fn note_hit(scenario: &BoundScenario, user: u32, step: usize, at: u64) {
+    let mut table = scenario.items.lock();
+    let latest = table
+        .readers
+        .entry(user)
+        .or_default()
+        .last_hits
+        .entry(step)
+        .or_default();
+    *latest = at.max(*latest);
+}
+
+/// Whether the current session of `user` still showed items of `step` after the time `at`. It then hid none before.
+pub(crate) fn was_valid_at(scenario: &BoundScenario, user: u32, step: usize, at: u64) -> bool {
+    let table = scenario.items.lock();
+    let latest = table
+        .readers
+        .get(&user)
+        .and_then(|reader| reader.last_hits.get(&step));
+    latest.is_some_and(|latest| *latest >= at)
+}
+
 /// Updates the login state of `user` after a read, and returns why the result `found` does not count, if it does not.
 ///
 /// A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid session.
@@ -106,6 +129,7 @@ pub(crate) fn log_in_again(
                 reader.has_tried_login = true;
                 reader.has_paused_since_login = false;
                 reader.is_first_read_redirected = None;
+                reader.last_hits.clear();
                 users.push(*user);
             }
             reader.is_reviewed |= needs_review;

@@ -513,6 +513,22 @@ fn a_deleted_item_that_returns_unpaid_is_caught_however_it_is_marked() {
 }
 
 #[test]
+fn a_session_that_still_works_excuses_no_miss() {
+    for login in [None, Some(Login::Denies), Some(Login::Hides)] {
+        for (defect, exit) in [(None, Exit::Pass), (Some(Defect::MissesOnce), Exit::Fail)] {
+            let case = Case {
+                login,
+                defect,
+                prefers_steps: true,
+                check_keys: "read_your_writes = true\n",
+                ..plain()
+            };
+            assert_eq!(verdict(&run(&case).0), exit, "{case:?}");
+        }
+    }
+}
+
+#[test]
 fn a_delay_behind_denied_reads_does_not_hide_an_unmarked_delete() {
     let case = Case {
         delay: Delay::Eventual,

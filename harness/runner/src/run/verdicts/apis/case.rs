@@ -106,6 +106,8 @@ pub(super) enum Defect {
     RemovesSibling,
     /// Under load, a rename leaves the item under its old name too.
     KeepsOldNames,
+    /// After the load, the first read of every third item misses it.
+    MissesOnce,
     /// After the load, every read gets 500.
     FailsReads,
     /// The same for the items from before the crash.

@@ -92,6 +92,8 @@ struct State {
     crashed: Option<u64>,
     /// How many items there were at the crash.
     old_items: usize,
+    /// The keys that have been read since the load.
+    read_keys: Vec<String>,
     /// When the last change of the backlog will have been applied.
     backlog_end: u64,
 }
@@ -298,6 +300,16 @@ impl<'a> Shop<'a> {
         };
         if is_read && self.fails_read(state, route, key) {
             return (500, json!({}));
+        }
+        let is_first_read = is_read
+            && state.crashed.is_some()
+            && !state.is_under_load
+            && !state.read_keys.iter().any(|read| read == key);
+        if is_first_read && case.defect == Some(Defect::MissesOnce) {
+            state.read_keys.push(key.to_owned());
+            if state.read_keys.len() % 3 == 2 {
+                return self.read(&[], route, key, state.now);
+            }
         }
         if is_read || route == "job" {
             let is_loading = case.is_slow_to_load && state.crashed.is_some_and(|at| state.now < at + LOADING);
