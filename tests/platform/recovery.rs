@@ -24,7 +24,7 @@ fn a_repaired_platform_has_not_recovered_while_its_backlog_lasts() {
     assert!(out.contains("time_to_recover"), "{out}");
 }
 
-/// Kills two of the four replicas of the only set, whose tasks time out after four minutes. Returns the fault's longest wait,
+/// Kills three of the four replicas of the only set, whose tasks time out after four minutes. Returns the fault's longest wait,
 /// in seconds.
 fn lose_the_quorum(target: &str, settings: &str) -> f64 {
     let text = format!(
@@ -51,7 +51,7 @@ fn lose_the_quorum(target: &str, settings: &str) -> f64 {
 }
 
 #[test]
-fn after_a_lost_quorum_requests_wait_only_for_the_new_set() {
+fn after_a_lost_quorum_requests_wait_only_for_one_start() {
     let wait = lose_the_quorum("sim", "start_delay = '1s'");
     assert!((1.0..2.0).contains(&wait), "{wait}");
 }
@@ -80,7 +80,7 @@ fn after_a_lost_quorum_real_processes_wait_for_no_timeout() {
     assert!(wait < 30.0, "{wait}");
 }
 
-/// Pauses a majority of the only set's replicas for 15 s. The platform gives the set up after 4 s, and has a new one 2 s later.
+/// Pauses a majority of the only set's replicas for 15 s. The platform reports them after 4 s, and a replacement takes 2 s.
 fn hang_the_quorum(expectation: &str) -> Done {
     let text = format!(
         "version = 1\nname = 'hang'\nphases = {{ warmup = '0s', measure = '20s', drain = '2m' }}\n\
@@ -95,7 +95,7 @@ fn hang_the_quorum(expectation: &str) -> Done {
 }
 
 #[test]
-fn a_hung_quorum_has_recovered_when_the_new_set_has_caught_up() {
+fn a_hung_quorum_has_recovered_when_its_replacements_have_caught_up() {
     hang_the_quorum("that = 'time_to_recover < 10s'").expect(0);
     hang_the_quorum("that = 'time_to_recover < 6s'").expect(1);
 }

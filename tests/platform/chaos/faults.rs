@@ -328,7 +328,7 @@ fn a_follower_of_collect_lies_and_is_outvoted() {
 #[ignore = "long: run with --ignored"]
 fn a_pause_has_recovered_only_when_the_repair_that_it_caused_is_complete() {
     for (victims, length, measure, exit_code) in [
-        // The set is given up just after its followers resume.
+        // The followers are reported just after they resume.
         (
             "role = 'follower', pick = 'majority', operation = 'add'",
             "4s",

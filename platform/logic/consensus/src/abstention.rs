@@ -1,6 +1,6 @@
 //! A replica's signed statement that it knows an epoch but cannot vote in it.
 //!
-//! The control plane gives up a set on f+1 of these. They are signed, and name the query that they answer, so that f liars
+//! The control plane rebuilds a set on f+1 of these. They are signed, and name the query that they answer, so that f liars
 //! can neither speak for a correct replica nor repeat what it said earlier.
 
 use tally_model::{Instant, NodeId};

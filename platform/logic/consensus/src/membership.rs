@@ -171,7 +171,7 @@ impl Membership {
         self.protocol
     }
 
-    /// The epoch in which the set was first complete; none before.
+    /// See [`SetRecord::founded`].
     pub(crate) const fn founding_epoch(&self) -> Option<Epoch> {
         self.founded
     }

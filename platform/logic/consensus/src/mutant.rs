@@ -76,7 +76,7 @@ mutants! {
     WrongPool = "wrong-pool",
     /// A worker answers a task with the result of the one in its first slot.
     WrongSlot = "wrong-slot",
-    /// A set that has lost its quorum keeps its tasks, as if it could finish them.
+    /// A draining set that has lost a member keeps its tasks, as if it could finish them.
     DrainLostSet = "drain-lost-set",
     /// A member that missed the announcement of an epoch gets it again only when a task times out.
     AnnounceOnce = "announce-once",
@@ -88,6 +88,10 @@ mutants! {
     UncappedTimeout = "uncapped-timeout",
     /// In the fallback of `pbft`, the worker counts as one of the f+1 voters.
     WorkerVotes = "worker-votes",
+    /// A restarted replica, which has forgotten its votes, votes again before it has the set's state.
+    ForgottenVotes = "forgotten-votes",
+    /// The survivors of a lost quorum keep their history when their set is founded again.
+    KeptHistory = "kept-history",
 }
 
 #[cfg(feature = "mutants")]

@@ -59,9 +59,10 @@ pub enum SetState {
 pub struct SetRecord {
     /// Its name.
     pub id: SetId,
-    /// Raised with every change of members, and in `collect` also of the leader.
+    /// Raised with every change of members, in `collect` also of the leader, and in `pbft` when the quorum is lost.
     pub epoch: Epoch,
-    /// The epoch in which all members were first up. They begin as voters; later members have to copy the state first.
+    /// The epoch in which all members were up and began as voters, with an empty state. Later members have to copy the state
+    /// first. None while the set starts, and in `pbft` from the loss of its quorum until all members are up again.
     #[serde(default)]
     pub founded: Option<Epoch>,
     /// Its state.

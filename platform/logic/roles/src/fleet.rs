@@ -96,6 +96,10 @@ struct SetConfig {
     uses_leader_lock: bool,
     /// How many replicas may be missing while a set takes tasks.
     max_faulty: usize,
+    /// Whether the replicas agree on a history, which is lost with their quorum (`pbft`).
+    has_shared_state: bool,
+    /// See [`PlatformConfig::falls_back`].
+    falls_back: bool,
     start_timeout: Duration,
     drain_timeout: Duration,
     pod_config: String,
@@ -156,6 +160,8 @@ impl Fleet {
                     Protocol::Pbft | Protocol::Vote | Protocol::Direct => usize::from(config.max_faulty()),
                     Protocol::Collect | Protocol::None => 0,
                 },
+                has_shared_state: config.protocol == Protocol::Pbft,
+                falls_back: config.falls_back(),
                 start_timeout: config.timing.start_timeout,
                 drain_timeout: config.timing.drain_timeout,
                 pod_config,

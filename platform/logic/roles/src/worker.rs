@@ -388,7 +388,7 @@ impl WorkerRole {
         };
         let mut events = Vec::new();
         let result = client.configure(now, record, &mut events);
-        if result.is_ok() && record.epoch > self.epoch {
+        if result.is_ok() && record.founded.is_some() && record.epoch > self.epoch {
             self.epoch = record.epoch;
             // Certificates of earlier epochs are accepted for a short time only. The replicas still have their answers.
             self.recent_results.clear();

@@ -34,7 +34,7 @@ const FIRST_FAULT: usize = 1;
 const DEFINITIONS: [&str; 5] = [
     "The longest wait is that of the slowest request of the window; in the control, that is ordinary latency. ",
     "The pause is the longest time without any response. ",
-    "The time to quorum ends when a PBFT set can certify answers again: it has a worker, and 2f+1 replicas in a view. ",
+    "The time to quorum ends when a PBFT set can order tasks again: it has a worker, and 2f+1 replicas in a view. ",
     "Full redundancy is back when a new process takes part in place of each victim; a victim that is not replaced before the next window has no such time. ",
     "Each interval covers 95 % on its own.",
 ];
@@ -221,7 +221,7 @@ impl Recovery {
         let mut text = metric_sentence(situation, &self.windows.get(FIRST_FAULT)?.outage, baseline);
         if let Some(window) = self.lost_quorum() {
             text += &format!(
-                " When the quorum was lost, it was {} against {}, and a new set served after {}.",
+                " When the quorum was lost, it was {} against {}, and PBFT ordered again after {}.",
                 show_median(&window.outage, 1),
                 show_median(&window.outage, 0),
                 show_median(&window.time_to_quorum, 1)

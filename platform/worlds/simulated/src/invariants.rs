@@ -8,6 +8,8 @@ mod certificates;
 mod checkpoints;
 mod committed;
 mod epochs;
+mod foundings;
+mod history;
 mod lead;
 mod liveness;
 mod locked;
@@ -51,6 +53,7 @@ pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invari
         all.push(Box::new(locked::Locked::new(weak_quorum)));
         all.push(Box::new(committed::Committed::new(weak_quorum)));
         all.push(Box::new(checkpoints::Checkpoints::default()));
+        all.push(Box::new(history::OneHistory::default()));
         all.push(Box::new(monotone::MonotonicViews::default()));
     }
     all

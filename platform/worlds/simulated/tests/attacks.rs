@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tally_model::{Bounds, NodeId, Outcome, PlatformConfig, Scaler, Step, Suite};
+use tally_model::{Bounds, Layer, NodeId, Outcome, PlatformConfig, Scaler, Step, Suite};
 use tally_simulated::{Lie, Options, Timeline, TimelineRequest, World};
 
 pub(crate) fn oracle(text: &str) -> Outcome {
@@ -118,4 +118,35 @@ pub(crate) fn lying_worker_and_replica() -> Result<(), String> {
 #[test]
 fn a_lying_worker_and_a_lying_replica_forge_nothing_in_the_fallback() {
     assert_eq!(lying_worker_and_replica(), Ok(()));
+}
+
+/// Three followers restart, so that the set is founded again around its primary. Then that restarts too. Each time the members
+/// that have forgotten their votes meet some that have not, and in the end all of them must order together.
+pub(crate) fn restarts_around_a_lost_quorum() -> Result<(), String> {
+    let mut options = one_set();
+    options.config.fallback = false;
+    // So dense that a request is open whenever a member joins.
+    let mut world = adding(options, 1_000, Duration::from_millis(1));
+    world.advance(Duration::from_millis(100));
+    for (victims, millis) in [(&[1, 2, 3][..], 500), (&[0], 5_000)] {
+        for index in victims {
+            world.kill(&format!("add-1-replica-{index}-0")).unwrap();
+        }
+        world.advance(Duration::from_millis(millis));
+    }
+    if let Some(violation) = world.violation() {
+        return Err(violation.to_string());
+    }
+
+    let requests = world.take_finished();
+    assert_eq!(requests.iter().flat_map(|request| &request.answer).count(), 1_000);
+    let set = world.sets().find(|set| set.id.layer == Layer::Add).unwrap();
+    let incarnations: Vec<u32> = set.members().map(|member| member.incarnation).collect();
+    assert_eq!(incarnations, [0, 1, 1, 1, 1], "only the victims are replaced");
+    Ok(())
+}
+
+#[test]
+fn restarted_members_contradict_no_vote_that_they_have_forgotten() {
+    assert_eq!(restarts_around_a_lost_quorum(), Ok(()));
 }

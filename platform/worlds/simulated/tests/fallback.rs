@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use tally_consensus::{Certificate, hexadecimal};
+use tally_model::Step::{CallAccepted, PodReady};
 use tally_model::{Dispatch, PlatformConfig, Protocol, SetState, Step, Work, WorkDistribution, WorkKind};
 use tally_simulated::World;
 
@@ -22,10 +23,19 @@ struct Seen {
     has_changed_view: bool,
 }
 
+impl Seen {
+    /// When pods were created and when they were up, in order.
+    fn starts(&self) -> Vec<Step> {
+        let steps = self.steps.iter().copied();
+        steps
+            .filter(|step| matches!(step, CallAccepted | PodReady))
+            .collect()
+    }
+}
+
 /// Ten seconds of load, with a cluster's timeouts and a fault after one second.
 fn under(fault: impl Fn(&mut World), configure: impl Fn(&mut PlatformConfig)) -> Seen {
     let mut options = one_set();
-    options.costs.pod_start = POD_START;
     let config = &mut options.config;
     config.slots = 16;
     config.timing.quorum_timeout = Duration::from_secs(10);
@@ -38,9 +48,11 @@ fn under(fault: impl Fn(&mut World), configure: impl Fn(&mut PlatformConfig)) ->
         processor: 0,
     }); 4];
     configure(config);
+    options.costs.pod_start = POD_START + config.scaling.start_delay.unwrap_or_default();
 
     let mut world = adding(options, REQUESTS, Duration::from_millis(33));
     world.advance(Duration::from_secs(1));
+    world.take_observations();
     fault(&mut world);
     world.advance(Duration::from_secs(25));
     assert_eq!(world.violation(), None);
@@ -109,10 +121,58 @@ fn a_set_that_can_order_does() {
     }
 }
 
+/// One replica certifies nothing, so one pod has to start. The others follow when it is up.
 #[test]
-fn one_replica_certifies_nothing() {
+fn after_a_lost_quorum_requests_wait_for_one_pod_and_the_survivors_stay() {
     let seen = under(kill(&["replica-1", "replica-2", "replica-3"]), |_| {});
-    assert!(seen.unordered == 0 && seen.longest_wait > POD_START);
+    let one_start = POD_START..POD_START + SERVICE * 6;
+    assert!(one_start.contains(&seen.longest_wait), "{:?}", seen.longest_wait);
+    assert!(seen.unordered > 0 && !seen.steps.contains(&Step::DrainStarted));
+    assert_eq!(
+        seen.starts(),
+        [
+            CallAccepted,
+            PodReady,
+            CallAccepted,
+            CallAccepted,
+            PodReady,
+            PodReady
+        ]
+    );
+}
+
+#[test]
+fn without_the_fallback_all_replacements_start_at_once() {
+    let seen = under(kill(&["replica-1", "replica-2", "replica-3"]), |config| {
+        config.fallback = false;
+    });
+    assert_eq!(seen.starts(), [[CallAccepted; 3], [PodReady; 3]].concat());
+    assert!(
+        seen.longest_wait < POD_START + SERVICE * 10,
+        "{:?}",
+        seen.longest_wait
+    );
+}
+
+#[test]
+fn a_set_without_survivors_is_repaired_in_place() {
+    let everyone = ["worker", "replica-0", "replica-1", "replica-2", "replica-3"];
+    let seen = under(kill(&everyone), |_| {});
+    assert!(
+        seen.longest_wait < POD_START + SERVICE * 6,
+        "{:?}",
+        seen.longest_wait
+    );
+    assert!(!seen.steps.contains(&Step::DrainStarted));
+}
+
+/// A pod that never starts would otherwise hold them back until its `start_timeout`.
+#[test]
+fn the_other_replacements_wait_at_most_three_seconds_for_the_first() {
+    let seen = under(kill(&["replica-1", "replica-2", "replica-3"]), |config| {
+        config.scaling.start_delay = Some(Duration::from_millis(1_500));
+    });
+    assert_eq!(seen.starts(), [[CallAccepted; 3], [PodReady; 3]].concat());
 }
 
 /// The timer of a view takes almost two seconds here, and a replacement longer.

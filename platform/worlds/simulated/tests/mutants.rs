@@ -76,6 +76,7 @@ fn by_attack(mutant: Mutant) -> Option<(String, String)> {
     let attack = match mutant {
         Mutant::UncappedTimeout => attacks::creeping_primary,
         Mutant::WorkerVotes => attacks::lying_worker_and_replica,
+        Mutant::ForgottenVotes => attacks::restarts_around_a_lost_quorum,
         _ => return None,
     };
     assert_eq!(attack(), Ok(()), "the attack succeeds without {}", mutant.name());
@@ -158,4 +159,6 @@ mutant_tests! {
     ignore_abstentions = IgnoreAbstentions,
     uncapped_timeout = UncappedTimeout,
     worker_votes = WorkerVotes,
+    forgotten_votes = ForgottenVotes,
+    kept_history = KeptHistory,
 }

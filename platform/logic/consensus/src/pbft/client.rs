@@ -295,13 +295,15 @@ impl crate::Client for Client {
         }
         let next = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
         let current = self.membership.as_deref();
-        // A set that has never been complete cannot serve requests yet.
+        // A set that is not founded orders nothing.
         if next.founding_epoch().is_none() || !is_newer_membership(current, record.epoch, &next) {
             return Ok(());
         }
 
-        let leader = current.map_or(0, |current| primary(current, self.view(current)));
-        let is_leader_replaced = current.is_some_and(|current| !current.keeps_replica(&next, leader));
+        // Each founding begins in view 0.
+        let continued = current.filter(|current| current.founding_epoch() == next.founding_epoch());
+        let leader = continued.map_or(0, |current| primary(current, self.view(current)));
+        let is_leader_replaced = continued.is_some_and(|current| !current.keeps_replica(&next, leader));
         let epoch = next.epoch();
         let next = Arc::new(next);
         let same_epoch = current.is_some_and(|current| current.epoch() == epoch);

@@ -22,6 +22,7 @@ use super::view::View;
 use crate::membership::Membership;
 use crate::message::Message;
 use crate::message::pbft::{Body, State, Status};
+use crate::mutant::{self, Mutant};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {
@@ -58,17 +59,17 @@ impl Replica {
         self.execute_committed(&current, out);
     }
 
-    /// Joins an epoch without having been in the last one: as a voter if the set is new, else as a learner.
+    /// Joins an epoch without having been in the last one: as a voter if the set is founded in it, else as a learner.
     fn join(&mut self, next: Arc<Membership>) {
         let is_new_set = next.founding_epoch() == Some(next.epoch());
         let replica_status = if !self.is_member_of(&next) {
             ReplicaStatus::Outsider
-        } else if is_new_set {
+        } else if is_new_set || mutant::is(Mutant::ForgottenVotes) {
             ReplicaStatus::Voter
         } else {
             ReplicaStatus::Learner
         };
-        // The empty state belongs to the first epoch of the set, whenever this member joins.
+        // The empty state belongs to the founding epoch, whenever this member joins.
         if self.last_executed() == 0
             && let Some(founded) = next.founding_epoch()
         {

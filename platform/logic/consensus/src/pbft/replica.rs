@@ -3,6 +3,9 @@
 //! Votes are not stored on disk before they are sent. That is safe because a replica that restarts gets a new incarnation and a new
 //! key: it joins as a learner and votes only above the checkpoint it was given, so it can contradict none of its earlier votes. If a
 //! replica were restarted with its old key, it would have to store each vote before sending it.
+//!
+//! A set that has lost its quorum is founded again, and its survivors forget their state. They contradict no vote either: each is
+//! signed for its epoch, and a replica never returns to an earlier one.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,6 +33,7 @@ use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
 use crate::message::Message;
 use crate::message::pbft::{Body, PreparedProof};
+use crate::mutant::{self, Mutant};
 use crate::replica::{MemberIdentity, Outgoing, Refusal, Refusals, SignatureCounts};
 use crate::signer::{Macs, Signer};
 
@@ -262,6 +266,15 @@ impl Replica {
         }
     }
 
+    /// Becomes a replica that knows no epoch. It keeps its keys, its counters and the messages of epochs to come.
+    fn forget_history(&mut self) {
+        let fresh = Self::with_settings(self.signer.identity.clone(), self.settings);
+        let old = std::mem::replace(self, fresh);
+        self.signer = old.signer;
+        self.refused = old.refused;
+        self.early_messages = old.early_messages;
+    }
+
     fn count_refusal(&mut self, result: Result<(), Refusal>) {
         if let Err(refusal) = result {
             *self.refused.entry(refusal).or_default() += 1;
@@ -286,6 +299,12 @@ impl crate::Replica for Replica {
             || current_epoch.is_some_and(|current_epoch| current_epoch >= next.epoch())
         {
             return Ok(()); // The set is being built, or the epoch is known: within an epoch nobody is replaced.
+        }
+        let is_founded_again = self
+            .membership()
+            .is_ok_and(|current| current.founding_epoch() < next.founding_epoch());
+        if is_founded_again && !mutant::is(Mutant::KeptHistory) {
+            self.forget_history();
         }
         self.on_announcement(now, next, out);
         self.replay_early_messages(now, out);

@@ -5,6 +5,11 @@
 //!
 //! Each member has a *slot*, whose *incarnation* number grows with every replacement. The *record* is the stored list
 //! of members that other roles read. Its *epoch* grows whenever a member joins.
+//!
+//! A set is *founded* when all its members are up. One of `pbft` that loses more than f replicas has lost what it agreed
+//! on. It keeps its survivors, and is founded again in a later epoch, in which all begin with an empty state.
+
+use std::time::Duration;
 
 use tally_model::{Epoch, Instant, Member, NodeId, Observation, PodPhase, SetId, SetRecord, SetState, Step};
 
@@ -13,6 +18,12 @@ use super::election::draw_leader;
 use super::pass::ReconcileContext;
 use super::place::{Incarnations, MemberSlot};
 use super::{Led, incarnations_key, lock_holder, lock_key, next_set_number_key, record_key};
+
+/// How long the pods that restore service start alone. A start takes up to about 2 s, and one that is stuck must not hold
+/// back the others until its `start_timeout`.
+const HEAD_START: Duration = Duration::from_secs(3);
+/// Members that fail together are reported one by one. So for this long after a lost quorum, more losses are expected.
+const REPORTS_SPREAD: Duration = Duration::from_millis(200);
 
 /// How far the deletion of a set has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +46,8 @@ pub(super) struct Set {
     dirty: bool,
     /// The newest epoch and state that were observed in the store.
     last_observed: (Epoch, SetState),
+    /// When this process saw it lose its quorum, until it is founded again.
+    quorum_lost_at: Option<Instant>,
     /// Its worker or leader seems to hang, so it is to get no tasks.
     pub(super) is_unready: bool,
 }
@@ -67,6 +80,7 @@ impl Set {
             deletion: DeletionStage::NotStarted(now),
             dirty: true,
             last_observed: (Epoch(0), SetState::Starting),
+            quorum_lost_at: None,
             is_unready: false,
         }
     }
@@ -93,6 +107,7 @@ impl Set {
             deletion: DeletionStage::NotStarted(now),
             dirty: false,
             last_observed: (record.epoch, record.state),
+            quorum_lost_at: None,
             is_unready: false,
             record,
         };
@@ -162,8 +177,7 @@ impl Set {
         false
     }
 
-    /// `founded` is the epoch in which the set first became ready, which requires all of its members.
-    const fn was_ever_complete(&self) -> bool {
+    const fn is_founded(&self) -> bool {
         self.record.founded.is_some()
     }
 
@@ -174,7 +188,7 @@ impl Set {
             .count()
     }
 
-    /// Whether it takes tasks: all members are up, or it was complete once and no more replicas are missing than the
+    /// Whether it takes tasks: all members are up, or it is founded and no more replicas are missing than the
     /// protocol tolerates.
     fn is_available(&self, max_faulty: usize) -> bool {
         let are_all_up = (0..self.slots.len()).all(|index| self.is_up(index));
@@ -182,7 +196,7 @@ impl Set {
             .slots
             .iter()
             .position(|slot| matches!(slot.node, NodeId::Worker(_)));
-        let are_losses_tolerated = self.was_ever_complete()
+        let are_losses_tolerated = self.is_founded()
             && worker.is_none_or(|index| self.is_up(index))
             && self.missing_replica_count() <= max_faulty;
         are_all_up || are_losses_tolerated
@@ -302,8 +316,15 @@ impl Set {
         }
     }
 
-    /// Takes the next step for each member that is not up, and drains a set that has lost too many.
+    /// Takes the next step for each member that is not up.
     fn fill_slots(&mut self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
+        if set_config.has_shared_state
+            && self.is_founded()
+            && self.missing_replica_count() > set_config.max_faulty
+        {
+            self.dissolve(cx.now);
+        }
+
         let id = self.record.id;
         let incomplete = (0..self.slots.len()).any(|index| !self.is_up(index));
         // A pod is created only when its number, record and incarnation are stored, so that a restarted fleet knows of it.
@@ -312,9 +333,11 @@ impl Set {
             && cx.store.exists(&record_key(id))
             && cx.store.is_synced(&incarnations_key(id))
             && cx.store.is_synced(&next_set_number_key(id.layer));
+        let first_to_start = self.first_to_start(set_config, cx);
 
         for index in 0..self.slots.len() {
             let up = self.is_up(index);
+            let may_create = may_create && (first_to_start.is_empty() || first_to_start.contains(&index));
             let slot = &mut self.slots[index];
             if !up {
                 let has_new_incarnation =
@@ -330,18 +353,51 @@ impl Set {
             }
         }
 
-        // A set that tolerates no missing replica is only fenced until the replacement is up.
-        if set_config.max_faulty > 0
-            && self.was_ever_complete()
-            && self.missing_replica_count() > set_config.max_faulty
+        self.update_state(set_config, cx.now);
+    }
+
+    /// Ends a founding that has lost its quorum. The epoch is raised, so that none belongs to two foundings even if the fleet
+    /// dies before it has stored the incarnations, and its successor finds all members up.
+    const fn dissolve(&mut self, now: Instant) {
+        self.record.founded = None;
+        self.record.epoch = Epoch(self.record.epoch.0.saturating_add(1));
+        // The primary of the first view.
+        self.record.leader = 0;
+        self.quorum_lost_at = Some(now);
+        self.dirty = true;
+    }
+
+    /// The slots that give the fallback its f+1 replicas after a lost quorum; empty if no slot has to wait for another. Pods
+    /// that start together slow each other down.
+    fn first_to_start(&self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) -> Vec<usize> {
+        let Some(lost_at) = self.quorum_lost_at.filter(|_| set_config.falls_back) else {
+            return Vec::new();
+        };
+        let (up, mut missing): (Vec<usize>, Vec<usize>) = (0..self.slots.len())
+            .filter(|&index| matches!(self.slots[index].node, NodeId::Replica(..)))
+            .partition(|&index| self.is_up(index));
+        let are_all_reported =
+            cx.requeue
+                .is_due_or_schedule(cx.now, lost_at + REPORTS_SPREAD, "all losses are reported");
+        let needed = (set_config.max_faulty + 1)
+            .saturating_sub(up.len())
+            .max(usize::from(!are_all_reported));
+        if needed == 0
+            || cx
+                .requeue
+                .is_due_or_schedule(cx.now, lost_at + HEAD_START, "end of a head start")
         {
-            // More members are gone than the protocol tolerates, and with them what the set agreed on. Another set takes
-            // over its tasks.
-            self.drain(cx);
-            return;
+            return Vec::new();
         }
 
-        self.update_state(set_config, cx.now);
+        // Those that are starting already will be up first.
+        let starting = cx.pods.occupants();
+        missing.sort_by_key(|&index| {
+            let slot = &self.slots[index];
+            !starting.contains(&(slot.node, slot.incarnation))
+        });
+        missing.truncate(needed);
+        missing
     }
 
     /// Makes the set ready once it is available, and fences a ready set that no longer is.
@@ -359,6 +415,7 @@ impl Set {
             if state == SetState::Ready {
                 self.record.ready.get_or_insert(now);
                 self.record.founded.get_or_insert(self.record.epoch);
+                self.quorum_lost_at = None;
             }
         }
     }

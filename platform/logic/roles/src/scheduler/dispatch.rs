@@ -104,6 +104,14 @@ impl Scheduler {
         let Some(set) = from.set() else { return };
 
         if let Err(error) = self.sets.verify(set, &done) {
+            // After a lost quorum a correct worker stays in its epoch until the set is founded again, and then answers anew.
+            if self
+                .sets
+                .record(set)
+                .is_some_and(|record| record.founded.is_none())
+            {
+                return;
+            }
             out.push(Command::Observe(
                 Observation::new(now, Step::CertificateRefused)
                     .with_node(from)

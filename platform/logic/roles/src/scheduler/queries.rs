@@ -4,7 +4,7 @@
 //! |---|---|
 //! | an old epoch | sends the set's record again |
 //! | that it lacks a task | sends the task again; if only the result was lost, the member repeats that |
-//! | that it cannot vote | replaces the set, once f+1 replicas have signed so |
+//! | that it cannot vote | has the set founded again, once f+1 replicas have signed so |
 //!
 //! A member is asked until it has confirmed the current epoch, and while it owes a result for longer than one interval. A
 //! false report never extends a task's timeout, and gets its sender only packets that were meant for it.
@@ -38,7 +38,7 @@ struct Reports {
     /// The members that know the epoch and, if they are replicas, vote in it.
     confirmed: BTreeSet<NodeId>,
     abstainers: BTreeMap<NodeId, Abstainer>,
-    /// When the replacement of the set was last requested.
+    /// When it was last rebuilt.
     given_up_at: Option<Instant>,
 }
 

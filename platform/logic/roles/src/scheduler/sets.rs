@@ -112,7 +112,7 @@ impl Sets {
             _ if self.uses_fallback(now, set) => true,
             // It may recover, so it keeps its tasks while no other set can take them.
             SetState::Fenced => has_alternative && !mutant::is(Mutant::NoReroute),
-            // The fleet never repairs a draining set, and drains every set that has lost its quorum.
+            // The fleet never repairs a draining set.
             SetState::Draining => {
                 let is_intact = set.lost_replicas.is_empty() && set.reported_faulty.is_empty();
                 !is_intact && !mutant::is(Mutant::DrainLostSet)
@@ -233,17 +233,8 @@ impl Sets {
             .is_some_and(|set| !std::mem::replace(&mut set.has_answered, true))
     }
 
-    /// Marks a set without tasks as drained, if it is draining and not needed any more. Returns true if this call marked it.
+    /// Marks a set without tasks as drained, if it is draining. Returns true if this call marked it.
     pub(super) fn mark_drained(&mut self, id: SetId) -> bool {
-        let is_draining = |set: &&Set| set.record.state == SetState::Draining;
-        if self
-            .by_id
-            .get(&id)
-            .filter(is_draining)
-            .is_some_and(|set| self.can_vote_unordered(set))
-        {
-            return false;
-        }
         self.by_id.get_mut(&id).is_some_and(|set| {
             set.record.state == SetState::Draining && !std::mem::replace(&mut set.is_reported_drained, true)
         })
@@ -432,8 +423,7 @@ impl Scheduler {
     /// Takes the tasks back from the sets that may never answer, without waiting for their timeout.
     pub(super) fn move_stranded_tasks(&mut self, now: Instant, layer: Layer, out: &mut Vec<Command>) {
         for (set, route) in self.sets.stranded(now, layer) {
-            // A draining set that has served in the fallback is done now, even if it has no task to give back.
-            if self.tasks.requeue_all(set, route) > 0 || route == Route::Fallback {
+            if self.tasks.requeue_all(set, route) > 0 {
                 self.on_capacity_freed(now, set, out);
             }
         }

@@ -1,17 +1,17 @@
 //! Sets that accept tasks and answer none.
 //!
 //! This is the last resort, for members that pass every health probe and report nothing wrong (see `queries.rs`), because they
-//! lie or are stuck. Tasks are pure, so another set can compute them.
+//! lie or are stuck. Tasks are pure, so other members can compute them.
 
 use std::collections::BTreeMap;
 
 use tally_consensus::mutant::{self, Mutant};
-use tally_model::{FaultEvent, FaultType, Instant, SetId};
+use tally_model::{FaultEvent, FaultType, Instant, Member, Protocol, SetId};
 
 use super::{Command, Scheduler};
 use crate::worker::longest_service;
 
-/// Task timeouts in a row without any answer after which a set is replaced.
+/// Task timeouts in a row without any answer after which members of a set are replaced.
 const MAX_SILENT_TIMEOUTS: u32 = 3;
 
 /// When each set began to refuse tasks or let them expire without answering any.
@@ -38,7 +38,7 @@ impl Scheduler {
         self.rebuild_if_silent(now, set, MAX_SILENT_TIMEOUTS, out);
     }
 
-    /// Replaces a set that answered nothing for `timeouts` task timeouts.
+    /// Rebuilds a set that answered nothing for `timeouts` task timeouts.
     fn rebuild_if_silent(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
@@ -48,10 +48,20 @@ impl Scheduler {
             return;
         }
         self.silence.reset(set);
-        self.rebuild(now, set, "its set answers nothing", out);
+        let reason = "its set answers nothing";
+        self.rebuild(now, set, reason, out);
+
+        // The worker may be the one that is stuck.
+        let worker = self.sets.record(set).and_then(|record| record.worker.as_ref());
+        if let Some(worker) = worker
+            && matches!(self.config.protocol, Protocol::Pbft | Protocol::Vote)
+        {
+            let event = fault_event(now, FaultType::Worker, worker, reason);
+            self.raise_fault(&event, now, out);
+        }
     }
 
-    /// Reports one replica more than the protocol tolerates, so that the fleet drains the set and makes another.
+    /// Reports one replica more than the protocol tolerates, so that the fleet replaces them and founds the set again.
     pub(super) fn rebuild(&mut self, now: Instant, set: SetId, reason: &str, out: &mut Vec<Command>) {
         if mutant::is(Mutant::NoJoin) {
             return; // Rebuilding the set would hide this planted bug from the checks.
@@ -69,21 +79,28 @@ impl Scheduler {
         let events: Vec<FaultEvent> = members
             .into_iter()
             .take(max_faulty + 1)
-            .map(|(index, member)| FaultEvent {
-                kind: if index == leader {
+            .map(|(index, member)| {
+                let kind = if index == leader {
                     FaultType::Leader
                 } else {
                     FaultType::Follower
-                },
-                node: member.node,
-                incarnation: member.incarnation,
-                source: format!("scheduler: {reason}"),
-                noticed: now,
+                };
+                fault_event(now, kind, member, reason)
             })
             .collect();
 
         for event in &events {
             self.raise_fault(event, now, out);
         }
+    }
+}
+
+fn fault_event(now: Instant, kind: FaultType, member: &Member, reason: &str) -> FaultEvent {
+    FaultEvent {
+        kind,
+        node: member.node,
+        incarnation: member.incarnation,
+        source: format!("scheduler: {reason}"),
+        noticed: now,
     }
 }

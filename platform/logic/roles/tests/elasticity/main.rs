@@ -287,10 +287,10 @@ fn the_leader_always_holds_the_lock() {
     }
 }
 
-/// A `pbft` set takes tasks while f replicas are replaced, without a pause; one that lost more cannot agree on anything any more,
-/// and another takes its place.
+/// A `pbft` set takes tasks while f replicas are replaced, without a pause; one that lost more keeps its survivors, and is
+/// founded again.
 #[test]
-fn a_set_tolerates_f_lost_replicas_and_is_replaced_beyond_that() {
+fn a_set_tolerates_f_lost_replicas_and_is_founded_again_beyond_that() {
     let mut world = World::new(&config(), 6);
     hold_depth(&mut world, 4, SECOND);
     let (node, name) = pod_of(&world, MemberRole::Follower).unwrap();
@@ -315,8 +315,13 @@ fn a_set_tolerates_f_lost_replicas_and_is_replaced_beyond_that() {
         world.peer_lost(member.node);
     }
     hold_depth(&mut world, 4, 8 * SECOND);
-    assert!(!world.records().contains_key(&set(1)));
-    world.assert_converged([1, 0, 0, 0], "rebuilt");
+    let repaired = world.records()[&set(1)].clone();
+    assert!(repaired.epoch > record.epoch && repaired.founded == Some(repaired.epoch));
+    assert_eq!(
+        (&repaired.worker, &repaired.replicas[2..]),
+        (&record.worker, &record.replicas[2..])
+    );
+    world.assert_converged([1, 0, 0, 0], "founded again");
 }
 
 /// A fixed number of sets is there from the start and stays, and the minimum holds for every operation.

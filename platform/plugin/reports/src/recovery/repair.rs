@@ -18,7 +18,7 @@ pub(super) struct Repairs<'a> {
 }
 
 impl Repairs<'_> {
-    /// From a kill until the victims' PBFT set, or the one in its place, can certify answers; 0 if it always could.
+    /// From a kill until the victims' PBFT set, or the one in its place, can order tasks; 0 if it always could.
     pub(super) fn time_to_quorum(&self, fault: &FaultRecord, until: u64) -> Option<u64> {
         if self.config.protocol != Protocol::Pbft || fault.recorded_kind() != RecordedKind::Kill {
             return None;
@@ -113,7 +113,11 @@ fn time_to_quorum(
         return time_to_replace(Protocol::Pbft, first, span, events);
     }
     if victims.len() > tolerated {
-        return time_to_new_set(first.set()?, span, events);
+        let is_ready_again = |event: &&Observation| event.step == Step::SetReady && event.set == first.set();
+        let repaired = within(span, events).find(is_ready_again);
+        return repaired
+            .map(|event| event.at.as_nanos() - span.from)
+            .or_else(|| time_to_new_set(first.set()?, span, events));
     }
     if !is_leader {
         return Some(0);
@@ -185,6 +189,8 @@ mod tests {
         assert_eq!(time_to_quorum(&victims[..1], true, 1, SPAN, &events), Some(5));
         assert_eq!(time_to_quorum(&victims, false, 1, SPAN, &events), Some(30));
         assert_eq!(time_to_quorum(&victims, false, 1, SPAN, &events[..7]), None);
+        let repaired = Observation::new(Instant::from_nanos(120), Step::SetReady).with_node(victims[0]);
+        assert_eq!(time_to_quorum(&victims, false, 1, SPAN, &[repaired]), Some(20));
         assert_eq!(
             time_to_replace(Protocol::Pbft, victims[0], SPAN, &events),
             Some(30)

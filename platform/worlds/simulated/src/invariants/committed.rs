@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_consensus::pbft;
-use tally_model::SetId;
+use tally_model::{Epoch, SetId, SetRecord};
 use tally_substrate::PodIndex;
 
+use super::foundings::Foundings;
 use super::pbft_message;
 use crate::invariant::{CheckResult, Invariant, Sent};
 
@@ -16,14 +17,16 @@ use crate::invariant::{CheckResult, Invariant, Sent};
 pub(super) struct Committed {
     /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
-    /// The pods that sent a COMMIT, by set and sequence number.
-    prepared: BTreeMap<(SetId, u64), BTreeSet<PodIndex>>,
+    foundings: Foundings,
+    /// The pods that sent a COMMIT, by set, founding and sequence number.
+    prepared: BTreeMap<(SetId, Epoch, u64), BTreeSet<PodIndex>>,
 }
 
 impl Committed {
-    pub(super) const fn new(weak_quorum: usize) -> Self {
+    pub(super) fn new(weak_quorum: usize) -> Self {
         Self {
             weak_quorum,
+            foundings: Foundings::default(),
             prepared: BTreeMap::new(),
         }
     }
@@ -38,20 +41,28 @@ impl Invariant for Committed {
         "Castro and Liskov, OSDI'99, section 4.2"
     }
 
+    fn on_set_record(&mut self, record: &SetRecord) -> CheckResult {
+        self.foundings.add(record)
+    }
+
     fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some((set, _, _, body)), Some(pod)) = (pbft_message(sent), sent.pod) else {
+        let (Some((set, epoch, _, body)), Some(pod)) = (pbft_message(sent), sent.pod) else {
             return Ok(());
         };
+        let founded = self.foundings.of(set, epoch);
         match body {
             pbft::Body::Commit(commit) => {
                 self.prepared
-                    .entry((set, commit.sequence))
+                    .entry((set, founded, commit.sequence))
                     .or_default()
                     .insert(pod);
                 Ok(())
             }
             pbft::Body::Reply(reply) => {
-                let prepared = self.prepared.get(&(set, reply.sequence)).map_or(0, BTreeSet::len);
+                let prepared = self
+                    .prepared
+                    .get(&(set, founded, reply.sequence))
+                    .map_or(0, BTreeSet::len);
                 if prepared >= self.weak_quorum {
                     return Ok(());
                 }

@@ -79,7 +79,7 @@ fn recovery_time(case: &SwarmCase) -> Duration {
         .map(|layer| config.timing_of(layer).quorum_timeout)
         .max()
         .unwrap_or_default();
-    // One start for a member's replacement, and one for a new set if that member cannot join.
+    // One start for a member's replacement, and one for those that follow it after a lost quorum.
     let mut time = detection + costs.pod_start * 2 + leader_change + MARGIN;
 
     if has_fault(|kind| matches!(kind, FaultKind::KillControl)) {

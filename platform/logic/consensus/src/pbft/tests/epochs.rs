@@ -372,3 +372,22 @@ fn a_learner_votes_only_after_state_transfer() {
         (STABLE, STABLE, 3)
     );
 }
+
+/// A survivor must not return to an epoch whose votes it has forgotten, however late that epoch's record arrives.
+#[test]
+fn a_new_founding_is_entered_at_once_and_no_earlier_record_undoes_it() {
+    let mut replica = founding_replica(CLUSTER, SET, Epoch(1));
+    let others: Vec<u8> = (0..4).filter(|index| *index != RECEIVER).collect();
+    let mut configure = |epoch, founded: Option<u32>| {
+        let mut next = with_replaced(Epoch(epoch), &others);
+        next.founded = founded.map(Epoch);
+        replica.configure(Instant::ZERO, &next, &mut Vec::new()).unwrap();
+        (replica.epoch().unwrap().0, replica.replica_status())
+    };
+    assert_eq!(configure(4, None), (1, ReplicaStatus::Voter));
+    assert_eq!(configure(5, Some(5)), (5, ReplicaStatus::Voter));
+    assert_eq!(configure(1, Some(1)), (5, ReplicaStatus::Voter));
+    // It has missed the founding in epoch 8, and what was ordered since.
+    assert_eq!(configure(9, Some(8)), (9, ReplicaStatus::Learner));
+    assert_eq!(configure(8, Some(8)), (9, ReplicaStatus::Learner));
+}

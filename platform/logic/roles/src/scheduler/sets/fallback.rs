@@ -66,30 +66,12 @@ impl Sets {
     /// Whether a set has f+1 replicas to ask, and is still in service.
     pub(super) fn can_vote_unordered(&self, set: &Set) -> bool {
         let max_faulty = usize::from(self.config.max_faulty());
-        let is_in_service = || match set.record.state {
-            SetState::Starting => false,
-            SetState::Ready | SetState::Fenced => true,
-            // The fleet drains a set that has lost its quorum. The survivors serve until another set does.
-            SetState::Draining => {
-                !set.is_reported_drained
-                    && set.has_lost_quorum(max_faulty)
-                    && !self.has_successor(set.record.id)
-            }
-        };
+        let is_in_service = matches!(set.record.state, SetState::Ready | SetState::Fenced);
         let voters = set
             .connected
             .difference(&set.reported_faulty)
             .filter(|node| is_replica(node));
-        self.config.falls_back() && voters.count() > max_faulty && is_in_service()
-    }
-
-    /// Whether another set of the layer is ready, or a newer one has been. So at most one draining set stays, and the fleet
-    /// always has room for its replacement.
-    fn has_successor(&self, id: SetId) -> bool {
-        let mut sets = self.by_id.range(SetId::all_of(id.layer));
-        sets.any(|(other, set)| {
-            set.record.state == SetState::Ready || (*other > id && set.record.founded.is_some())
-        })
+        self.config.falls_back() && voters.count() > max_faulty && is_in_service
     }
 
     /// Whether the replacement of a member was requested. It has no vote in the fallback, because it may be known to lie.

@@ -50,13 +50,17 @@ fn blamed(
     raised
 }
 
-/// A set that lets every task expire, or refuses all of them, is reported with one replica more than its protocol tolerates, so
-/// that it is rebuilt. A set that answers now and then is only slow, and keeps its members.
+/// A set that lets every task expire, or refuses all of them, is reported with one replica more than its protocol tolerates and
+/// with its worker, so that it is rebuilt. A set that answers now and then is only slow, and keeps its members.
 #[test]
 fn an_unresponsive_set_is_rebuilt() {
-    let two = [NodeId::Replica(SET, 0), NodeId::Replica(SET, 1)];
-    assert_eq!(blamed(false, false, |_| {}, |_| {}), two);
-    assert_eq!(blamed(true, false, |_| {}, |_| {}), two);
+    let rebuilt = [
+        NodeId::Replica(SET, 0),
+        NodeId::Replica(SET, 1),
+        NodeId::Worker(SET),
+    ];
+    assert_eq!(blamed(false, false, |_| {}, |_| {}), rebuilt);
+    assert_eq!(blamed(true, false, |_| {}, |_| {}), rebuilt);
     assert_eq!(blamed(false, true, |_| {}, |_| {}), []);
     assert_eq!(blamed(true, true, |_| {}, |_| {}), []);
 }
@@ -64,8 +68,12 @@ fn an_unresponsive_set_is_rebuilt() {
 /// The leader is among the blamed members, whatever its index: in `collect` no other member can stop a set alone.
 #[test]
 fn the_leader_is_blamed_first() {
-    let two = [NodeId::Replica(SET, 3), NodeId::Replica(SET, 0)];
-    assert_eq!(blamed(false, false, |record| record.leader = 3, |_| {}), two);
+    let rebuilt = [
+        NodeId::Replica(SET, 3),
+        NodeId::Replica(SET, 0),
+        NodeId::Worker(SET),
+    ];
+    assert_eq!(blamed(false, false, |record| record.leader = 3, |_| {}), rebuilt);
 }
 
 /// After the leader come the members that were replaced least often, so that a silent member is not passed over forever while
@@ -77,8 +85,12 @@ fn already_replaced_members_are_blamed_last() {
         record.replicas[0].incarnation = 5;
         record.replicas[1].incarnation = 1;
     };
-    let two = [NodeId::Replica(SET, 2), NodeId::Replica(SET, 3)];
-    assert_eq!(blamed(false, false, replaced, |_| {}), two);
+    let rebuilt = [
+        NodeId::Replica(SET, 2),
+        NodeId::Replica(SET, 3),
+        NodeId::Worker(SET),
+    ];
+    assert_eq!(blamed(false, false, replaced, |_| {}), rebuilt);
 }
 
 /// If a job's service time may exceed the task timeout, a missing answer does not yet count as silence.
