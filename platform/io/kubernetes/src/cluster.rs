@@ -236,10 +236,7 @@ impl Cluster for Kubernetes {
 impl Kubernetes {
     fn create_pod_boxed<'a>(&'a self, spec: &'a PodSpec) -> BoxFuture<'a, Result<Pod, PortError>> {
         Box::pin(async move {
-            // A spare has too little memory for functions.
-            if !spec.node.runs_functions()
-                && let Some(pod) = Box::pin(self.claim_spare(spec)).await?
-            {
+            if let Some(pod) = Box::pin(self.claim_spare(spec)).await? {
                 return Ok(pod);
             }
             let mut desired = self.settings.template.member_pod(spec, self.owner().await?);

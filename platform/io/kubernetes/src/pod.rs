@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{EnvVar, Pod as KubePod, TopologySpreadConstraint};
+use k8s_openapi::api::core::v1::{Container, EnvVar, Pod as KubePod, TopologySpreadConstraint};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, OwnerReference};
 use tally_model::{NodeId, Pod, PodPhase, PodSpec, SetId};
@@ -71,8 +71,9 @@ impl Template {
         &self.0
     }
 
-    /// Builds a warm spare, which can become a worker or a replica.
-    pub(crate) fn spare_pod(&self, owner: Option<OwnerReference>) -> KubePod {
+    /// Builds a warm spare, which can become a worker or a replica. A pod's limits are fixed when it starts, so it must be known
+    /// whether it may have to run functions.
+    pub(crate) fn spare_pod(&self, runs_functions: bool, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
         // The API server appends a random suffix.
         pod.metadata.name = None;
@@ -93,6 +94,9 @@ impl Template {
                 .env
                 .get_or_insert_default()
                 .push(variable("TALLY_SPARE", "true".to_owned()));
+            if runs_functions {
+                allow_functions(container);
+            }
         }
         pod
     }
@@ -121,12 +125,7 @@ impl Template {
             env.push(variable("TALLY_NODE", spec.node.to_string()));
             env.push(variable("TALLY_INCARNATION", spec.incarnation.to_string()));
             if spec.node.runs_functions() {
-                let limits = container
-                    .resources
-                    .get_or_insert_default()
-                    .limits
-                    .get_or_insert_default();
-                limits.insert("memory".to_owned(), Quantity(FUNCTIONS_MEMORY.to_owned()));
+                allow_functions(container);
             }
             if matches!(spec.node, NodeId::Replica(..)) {
                 for probe in container
@@ -158,6 +157,19 @@ fn spread_over_nodes(set: SetId) -> TopologySpreadConstraint {
 
 /// The memory limit of a member that runs functions: room for its running functions and its cache of modules.
 const FUNCTIONS_MEMORY: &str = "1Gi";
+
+fn allow_functions(container: &mut Container) {
+    let resources = container.resources.get_or_insert_default();
+    let limits = resources.limits.get_or_insert_default();
+    limits.insert("memory".to_owned(), Quantity(FUNCTIONS_MEMORY.to_owned()));
+}
+
+/// Whether a spare has the memory that `node` needs.
+pub(crate) fn has_memory_for(spare: &KubePod, node: NodeId) -> bool {
+    let mut containers = spare.spec.iter().flat_map(|spec| &spec.containers);
+    let limit = containers.find_map(|container| container.resources.as_ref()?.limits.as_ref()?.get("memory"));
+    !node.runs_functions() || limit.is_some_and(|limit| limit.0 == FUNCTIONS_MEMORY)
+}
 
 fn variable(name: &str, value: String) -> EnvVar {
     EnvVar {
@@ -353,13 +365,25 @@ mod tests {
 
     #[test]
     fn a_spare_is_a_member_once_it_has_the_labels_of_one() {
-        let mut pod = Template::parse(&template(), None).unwrap().spare_pod(None);
+        let mut pod = Template::parse(&template(), None).unwrap().spare_pod(false, None);
         pod.metadata.name = Some("spare-x".into());
         assert_eq!(read_pod(&pod, 7000), None);
         let spec = spec(NodeId::Worker(SET_ID));
         pod.metadata.labels.as_mut().unwrap().extend(labels_of(&spec));
         pod.metadata.annotations = Some([(NODE.to_owned(), spec.node.to_string())].into());
         assert_eq!(read_pod(&pod, 7000).unwrap().name, "add-3-worker-2");
+    }
+
+    #[test]
+    fn only_a_spare_with_the_memory_for_functions_replaces_a_member_that_runs_them() {
+        let template = Template::parse(&template(), None).unwrap();
+        let fits = |runs_functions| {
+            let spare = template.spare_pod(runs_functions, None);
+            ["add-1/worker", "shared-1/replica-2", "call-1/worker"]
+                .map(|node| has_memory_for(&spare, node.parse().unwrap()))
+        };
+        assert_eq!(fits(false), [true, false, false]);
+        assert_eq!(fits(true), [true; 3]);
     }
 
     /// A template that is no pod, or has none or two containers, is refused with the reason.

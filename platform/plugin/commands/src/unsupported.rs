@@ -123,7 +123,8 @@ fn pod_quota_refusal(platform: &PlatformConfig) -> Option<Refusal> {
         Scaler::Fixed(sets) => sets,
         _ => platform.bounds.min,
     };
-    let pods = functions * (sets * platform.members_per_set()) as usize;
+    let spares = platform.scaling.spares.unwrap_or(0) as usize;
+    let pods = functions * (sets * platform.members_per_set()) as usize + spares;
     (pods > MAX_FUNCTION_PODS).then(|| {
         (
             format!("{functions} functions would start with {pods} pods, and kind has room for {MAX_FUNCTION_PODS}"),

@@ -43,10 +43,15 @@ fn modules_and_synthetic_functions_get_their_layers_in_the_order_of_their_names(
 }
 
 #[test]
+fn a_shared_pool_may_have_spares() {
+    let config = platform("pools = 'shared'\nspares = 1").unwrap();
+    assert_eq!(config.scaling.spares, Some(1));
+}
+
+#[test]
 fn settings_that_would_be_ignored_or_misread_are_refused() {
     for (keys, cause) in [
         ("pools = 'shared'\npreset = 'report'", "polls a queue"),
-        ("pools = 'shared'\nspares = 1", "warm spare"),
         (
             "pools = 'per-function'\nfunctions.f.mean = '1s'\nscaler = 'clairvoyant'",
             "plans for each operation",

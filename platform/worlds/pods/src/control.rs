@@ -247,10 +247,12 @@ impl ControlPlane<'_> {
             context.observe(
                 &Observation::new(context.clock.now(), Step::SparesKept).with_value(f64::from(spares)),
             );
+            // With a layer for each operation, large spares would in time give all members the large limit, beyond the quota.
+            let run_functions = self.config.platform.pools != tally_model::Pools::PerOperation;
             context.tasks.spawn(
                 self.shutdown
                     .clone()
-                    .run_until_cancelled_owned(cluster.keep_spares()),
+                    .run_until_cancelled_owned(cluster.keep_spares(run_functions)),
             );
         }
         // Pods read their configuration from mounted files, so none is passed on. The store keeps every set record, so

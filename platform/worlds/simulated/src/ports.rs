@@ -259,7 +259,9 @@ impl World {
             self.pods
                 .push(PodState::new(spec.node, spec.incarnation, set_index, self.now));
             // Only the replacement of an earlier member may use a warm spare.
-            let runs_on_spare = spec.incarnation > 0 && self.claim_spare(index);
+            // With a layer for each operation, spares have too little memory for functions.
+            let fits = self.config.pools != tally_model::Pools::PerOperation || !spec.node.runs_functions();
+            let runs_on_spare = spec.incarnation > 0 && fits && self.claim_spare(index);
             if !runs_on_spare {
                 self.start_pod(index);
             }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use tally_consensus::{Certificate, hexadecimal};
 use tally_model::Step::{CallAccepted, PodReady};
-use tally_model::{Dispatch, PlatformConfig, Protocol, SetState, Step, Work, WorkDistribution, WorkKind};
+use tally_model::{
+    Dispatch, PlatformConfig, Pools, Protocol, SetState, Step, Work, WorkDistribution, WorkKind,
+};
 use tally_simulated::World;
 
 use crate::attacks::{adding, one_set};
@@ -139,6 +141,20 @@ fn after_a_lost_quorum_requests_wait_for_one_pod_and_the_survivors_stay() {
             PodReady
         ]
     );
+}
+
+#[test]
+fn in_a_shared_pool_one_spare_hides_a_lost_quorum() {
+    let kill = |world: &mut World| {
+        for index in 1..=3 {
+            world.kill(&format!("shared-1-replica-{index}-0")).unwrap();
+        }
+    };
+    let seen = under(kill, |config| {
+        config.pools = Pools::Shared;
+        config.scaling.spares = Some(1);
+    });
+    assert!(seen.longest_wait < SERVICE * 4, "{:?}", seen.longest_wait);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use super::Kubernetes;
 use crate::fact::PodSummary;
 use crate::labels::{COMPONENT, NODE, PART_OF, PLATFORM, SPARE, STARTED_AS_SPARE};
-use crate::pod::{labels_of, read_pod};
+use crate::pod::{has_memory_for, labels_of, read_pod};
 
 /// How long the pod of a dead member is kept: until the repair is over, and the next spare has started.
 const DELETION_DELAY: Duration = Duration::from_secs(5);
@@ -45,12 +45,13 @@ impl Kubernetes {
         self
     }
 
-    /// Starts the spares, and another whenever one was used or lost. Runs until it is dropped.
-    pub fn keep_spares(self) -> BoxFuture<'static, ()> {
+    /// Starts the spares, and another whenever one was used or lost. With `run_functions` they have the memory for that.
+    /// Runs until it is dropped.
+    pub fn keep_spares(self, run_functions: bool) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut changes = watch_objects(self.api::<KubePod>(), &spare_selector());
             loop {
-                if let Err(error) = self.refill().await {
+                if let Err(error) = self.refill(run_functions).await {
                     tracing::warn!(%error, "a spare was not started and is tried again");
                 } else if changes.next().await.is_none() {
                     return;
@@ -61,7 +62,7 @@ impl Kubernetes {
     }
 
     /// Deletes the spares that have ended, and starts as many as are missing.
-    async fn refill(&self) -> Result<(), Error> {
+    async fn refill(&self, run_functions: bool) -> Result<(), Error> {
         let mut missing = self.spare_count;
         for pod in self.list_matching(&spare_selector()).await? {
             if !PodSummary::read(&pod).gone {
@@ -71,7 +72,10 @@ impl Kubernetes {
             }
         }
         for _ in 0..missing {
-            let spare = self.settings.template.spare_pod(self.owner().await?);
+            let spare = self
+                .settings
+                .template
+                .spare_pod(run_functions, self.owner().await?);
             self.create("pod", SPARE, &spare).await?;
         }
         Ok(())
@@ -99,7 +103,7 @@ impl Kubernetes {
     }
 
     /// Turns a spare into the member of `spec`, unless that has a pod already. None if a pod has to be created: no spare is
-    /// ready, or the member is not a replacement.
+    /// ready and large enough, or the member is not a replacement.
     pub(super) async fn claim_spare(&self, spec: &PodSpec) -> Result<Option<Pod>, Error> {
         let is_replacement = spec.incarnation > 0;
         if self.spare_count == 0 || !is_replacement {
@@ -119,7 +123,8 @@ impl Kubernetes {
                 host,
                 ..
             } = PodSummary::read(&spare);
-            if component != SPARE || !ready || host.is_some_and(|host| lost_nodes.contains(&host)) {
+            let is_suitable = component == SPARE && ready && has_memory_for(&spare, spec.node);
+            if !is_suitable || host.is_some_and(|host| lost_nodes.contains(&host)) {
                 continue;
             }
             // With the version, only one of two concurrent repairs gets this spare.

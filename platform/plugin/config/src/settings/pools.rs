@@ -76,13 +76,6 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
             "leave `pools` out, or write `dispatch = \"event\"`",
         );
     }
-    if is_shared_or_per_function && config.scaling.spares > Some(0) {
-        refuse(
-            "spares",
-            "a warm spare has too little memory for the functions that these pools run".to_owned(),
-            "leave `spares` out, and raise `min` instead",
-        );
-    }
 
     let policies = std::iter::once(&config.scaler).chain(&config.scaling.shadows);
     for &policy in policies {
