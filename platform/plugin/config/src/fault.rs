@@ -81,6 +81,8 @@ keys! {
         operation: Option<&'static str> = OPERATIONS;
         /// Which role of the control plane is hit, on a cluster. Default: all but `etcd`.
         part: Option<String> = PARTS;
+        /// How many members of Tally's own platform a `kill`, `pause` or `slow` hits, in place of `pick`: those of one set before those of another.
+        victims: Option<u32> = Kind::integer(1, 64);
     }
 }
 
@@ -97,6 +99,9 @@ pub struct MemberSelector {
     /// Only this role of the control plane, where its roles are pods of their own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
+    /// Exactly this many, whatever the selector's `pick`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub victims: Option<u32>,
 }
 
 impl MemberSelector {
@@ -165,7 +170,10 @@ impl FaultTarget for Members {
     }
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
-        (&["role", "member", "operation", "part", "pick"], NEEDS_TARGET)
+        (
+            &["role", "member", "operation", "part", "pick", "victims"],
+            NEEDS_TARGET,
+        )
     }
 
     fn select(
@@ -219,6 +227,19 @@ impl FaultTarget for Members {
                     "a `majority` is of followers or workers; only `kill`, `pause` and `slow` can hit `all`",
                 );
         }
+        if kind.is_some_and(|kind| !ALLOWS_PICK_ALL.contains(&kind.name)) {
+            table.refuse(
+                &["victims"],
+                "it is for `kill`, `pause` and `slow`: use `pick`",
+                diagnostics,
+            );
+        } else if keys.victims.is_some() {
+            table.refuse(
+                &["pick"],
+                "`victims` says how many are hit: remove it",
+                diagnostics,
+            );
+        }
         let role = role?;
         check_role(role, kind.map(|kind| kind.needs), table, diagnostics);
 
@@ -228,7 +249,8 @@ impl FaultTarget for Members {
             role,
             operation,
             member,
-            part: keys.part
+            part: keys.part,
+            victims: keys.victims,
         }) else {
             return None;
         };
@@ -245,11 +267,13 @@ impl FaultTarget for Members {
             operation,
             member,
             part,
+            victims,
         }) = MemberSelector::of(selector)
         else {
             return selector.name().to_owned();
         };
-        let (pick, name) = (selector.pick.name(), role_name(role));
+        let pick = victims.map_or_else(|| selector.pick.name().to_owned(), |count| count.to_string());
+        let name = format!("{}{}", role_name(role), if victims > Some(1) { "s" } else { "" });
         if let Some(member) = member {
             member.to_string()
         } else if part.as_deref() == Some(ETCD) {
@@ -281,7 +305,7 @@ impl FaultTarget for Members {
 /// Reads the value of `member`.
 fn read_member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
     table.refuse(
-        &["role", "pick", "operation"],
+        &["role", "pick", "operation", "victims"],
         "`member` says who is hit: remove it",
         diagnostics,
     );
@@ -305,7 +329,7 @@ fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagno
     let control_plane = "for `role = \"control-plane\"`";
     if role == FaultType::ControlPlane {
         table.no_effect(
-            &["operation", "pick"],
+            &["operation", "pick", "victims"],
             control_plane,
             "remove it: there is one control plane",
             diagnostics,

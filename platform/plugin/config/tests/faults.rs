@@ -183,6 +183,12 @@ fn network_faults_of_members_are_validated() {
         ),
         ("kind = \"kill\"\nmember = \"add-0\"", "`add-0`"),
         (
+            "kind = 'kill'\nrole = 'worker'\nvictims = 2\npick = 'all'",
+            "`pick`",
+        ),
+        ("kind = 'partition'\nrole = 'worker'\nvictims = 2", "`victims`"),
+        ("kind = 'kill'\nmember = 'add-0/worker'\nvictims = 2", "`victims`"),
+        (
             "kind = \"kill\"\nmember = \"add-0/worker\"\npick = \"one\"",
             "`pick`",
         ),

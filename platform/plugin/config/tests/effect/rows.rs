@@ -284,6 +284,7 @@ pub(crate) fn tables() -> Vec<(&'static str, String, String)> {
         fault("fault.at", "at = \"1s\"", "at = \"2s\""),
         fault("fault.for", "for = \"1s\"", "for = \"2s\""),
         with("fault.pick", FAULT, "pick = \"minority\""),
+        with("fault.victims", FAULT, "victims = 2"),
         with("fault.operation", FAULT, "operation = \"add\""),
         with(
             "fault.how",

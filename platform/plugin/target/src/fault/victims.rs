@@ -91,6 +91,7 @@ impl Selection {
         let has_choice = members.member.is_none() && injection.selector.pick != Pick::All;
         let is_majority_of_workers =
             injection.selector.pick == Pick::Majority && members.role == FaultType::Worker;
+        let exact_count = members.victims.map(|count| count as usize);
         Ok(Self {
             members,
             loaded: if has_choice {
@@ -98,7 +99,7 @@ impl Selection {
             } else {
                 BTreeSet::new()
             },
-            count: (!is_majority_of_workers).then_some(count),
+            count: exact_count.or((!is_majority_of_workers).then_some(count)),
             seed: injection.seed,
         })
     }
@@ -112,6 +113,7 @@ impl Selection {
                 operation: None,
                 member: None,
                 part: None,
+                victims: None,
             },
             loaded: BTreeSet::new(),
             count: Some(count),
@@ -205,6 +207,13 @@ impl Selection {
                 named_layer.map_or(String::new(), |operation| format!(" of operation {operation}"));
             return Err(FaultError(format!(
                 "no ready set{of_operation} has a {}",
+                role.name()
+            )));
+        }
+        if self.members.victims.is_some() && victims.len() < count {
+            return Err(FaultError(format!(
+                "`victims` is {count}, and the ready sets have only {} with the role {}",
+                victims.len(),
                 role.name()
             )));
         }
@@ -316,6 +325,18 @@ mod tests {
                 .collect();
             assert_eq!(are_spared, [false, false, true]);
         }
+    }
+
+    #[test]
+    fn a_number_of_victims_is_met_exactly_or_not_at_all() {
+        let sets = [1, 2].map(|number| set(number, SetState::Ready));
+        let choose = |count: u32| {
+            let mut selection = Selection::with_role(FaultType::Follower, count as usize);
+            selection.members.victims = Some(count);
+            selection.choose(&sets).map(|victims| victims.len())
+        };
+        assert_eq!(choose(4).unwrap(), 4);
+        assert!(choose(7).unwrap_err().0.contains("only 6"));
     }
 
     #[test]
