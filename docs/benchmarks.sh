@@ -64,7 +64,6 @@ topics=(
   'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
   'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
   'kubernetes 125 "$TALLY" evaluate --target kind --only card,functions --out reports/results'
-  'unweighted 20 TALLY_KIND_CPU_WEIGHTS=off "$TALLY" evaluate --target kind --only quorum --out reports/results/unweighted'
   'lost-node 22 "$TALLY" evaluate --target kind --only lost-node --out reports/results/lost-node'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
@@ -116,7 +115,7 @@ for topic in "${topics[@]}"; do
   status=0
   CARGO_TARGET_DIR=$target/benchmarks/build TALLY_RUNS_DIR=$kept/runs bash -c "$command" | tee "$work/output" || status=$?
   if [[ $command == *'--target kind'* ]] || [ "$name" = control-plane ] || [ "$name" = port-forward ]; then
-    # An idle cluster would take CPU time from the topics that follow, and would keep its CPU weights.
+    # An idle cluster would take CPU time from the topics that follow.
     "$TALLY" down --target kind --delete-cluster || true
   fi
   if [[ $command == *' evaluate '* ]] && grep -q '^report: ' "$work/output"; then

@@ -13,7 +13,6 @@
 # alone. With --no-install, which `tally` always passes, nothing is installed. Exits with 2 on bad usage, and 5 if something is missing.
 #
 # A new cluster has $TALLY_KIND_WORKERS worker nodes: by default one, or four if $TALLY_HIGHLY_AVAILABLE is `on`.
-# With one worker, `up` gives Kubernetes' own processes a quarter of the usual CPU weight, unless $TALLY_KIND_CPU_WEIGHTS is `off`.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -99,8 +98,6 @@ restore_context() {
 }
 
 up() {
-  weights=${TALLY_KIND_CPU_WEIGHTS:-on}
-  [[ $weights =~ ^(on|off)$ ]] || die "TALLY_KIND_CPU_WEIGHTS is \`$weights\`: write on or off" 2
   workers=1
   [ "${TALLY_HIGHLY_AVAILABLE:-}" != on ] || workers=4
   workers=${TALLY_KIND_WORKERS:-$workers}
@@ -146,13 +143,6 @@ ready() {
   done
   kube wait --for=condition=Ready node --all --timeout=300s >/dev/null || die "a node of $name does not become ready"
   [ -z "$is_tallys" ] || refuse_unserved
-  if [ "$weights" = off ]; then
-    # Docker cannot unset a container's shares.
-    [ "$(docker inspect -f '{{.HostConfig.CpuShares}}' "$control")" != 256 ] ||
-      die "cluster $name already has CPU weights: first run \`tally down --target kind --delete-cluster\`"
-  elif [ -n "$is_tallys" ] && ! has_node worker2; then
-    prefer_pods || say "warning: CPU weights cannot be set, so a starting pod will slow the running ones"
-  fi
   if docker exec "$control" test -e /kind/manifests/metrics.yaml; then
     docker exec "$control" kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f /kind/manifests/metrics.yaml >/dev/null
     kube -n kube-system rollout status deployment/metrics --timeout=300s >/dev/null
@@ -195,13 +185,6 @@ refuse_unserved() {
     docker exec -i "$node" sh -c "cat >/kind/tally-guard.sh && sh /kind/tally-guard.sh $pods $services --at-boot" <"$here/guard.sh" ||
       die "node $node does not reject packets to unassigned addresses"
   done
-}
-
-# prefer_pods: gives Kubernetes' own processes a quarter of the usual CPU weight. All nodes share this machine's cores, so the start
-# of one pod would otherwise stall the others.
-prefer_pods() {
-  docker exec "$name-worker" systemctl set-property --runtime system.slice CPUWeight=25 &&
-    docker update --cpu-shares 256 "$name-control-plane" >/dev/null
 }
 
 kube() { kubectl --context "kind-$name" "$@"; }

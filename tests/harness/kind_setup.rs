@@ -52,11 +52,11 @@ impl Machine {
 
     /// Whether `cluster.sh up` succeeds.
     fn script_up(&self) -> bool {
-        self.script(&["up"], "on").is_ok()
+        self.script(&["up"]).is_ok()
     }
 
     /// Runs `cluster.sh`; the error is what it printed.
-    fn script(&self, arguments: &[&str], cpu_weights: &str) -> Result<(), String> {
+    fn script(&self, arguments: &[&str]) -> Result<(), String> {
         let mut script = Command::new(self.0.path("bin/bash"));
         script
             .arg("deploy/kind/cluster.sh")
@@ -66,10 +66,7 @@ impl Machine {
         script
             .env("PATH", self.0.path("bin"))
             .env("TALLY_KIND_CACHE", self.0.path("cache"));
-        let done = script
-            .env("TALLY_KIND_CPU_WEIGHTS", cpu_weights)
-            .output()
-            .unwrap();
+        let done = script.output().unwrap();
         done.status
             .success()
             .then_some(())
@@ -152,40 +149,16 @@ fn a_wrapped_kind_creates_the_cluster_and_the_current_context_stays() {
     );
 }
 
+/// Results on kind are to hold for a stock cluster.
 #[test]
-fn a_cluster_starts_although_its_cpu_weights_cannot_be_set() {
+fn a_cluster_keeps_the_default_cpu_weights() {
     let machine = Machine::new();
     machine.stand_in("kind", "[ $1 != create ] || cat");
-    machine.stand_in("docker", "[ $1 != update ]");
-
     assert!(machine.script_up());
-    let calls = machine.calls();
-    assert!(calls.contains("--cpu-shares 256 tally-control-plane"), "{calls}");
-}
-
-#[test]
-fn a_cluster_without_cpu_weights_never_had_them() {
-    let machine = Machine::new();
-    machine.stand_in("kind", "[ $1 != create ] || cat");
-    machine.script(&["up"], "off").unwrap();
     let calls = machine.calls();
     assert!(
         !calls.contains("--cpu-shares") && !calls.contains("CPUWeight"),
         "{calls}"
-    );
-
-    machine.stand_in("docker", "[ $1 != inspect ] || echo 256");
-    assert!(
-        machine
-            .script(&["up"], "off")
-            .unwrap_err()
-            .contains("--delete-cluster")
-    );
-    assert!(
-        machine
-            .script(&["up"], "0")
-            .unwrap_err()
-            .contains("write on or off")
     );
 }
 
@@ -193,9 +166,9 @@ fn a_cluster_without_cpu_weights_never_had_them() {
 fn metrics_server_goes_only_to_tallys_cluster_and_is_removed_if_its_image_is_missing() {
     let machine = Machine::new();
     machine.stand_in("kubectl", "case $* in *'get apiservice'*) exit 1; esac");
-    machine.script(&["metrics", "--name", "mine"], "on").unwrap_err();
+    machine.script(&["metrics", "--name", "mine"]).unwrap_err();
     assert!(!machine.calls().contains("apply"));
-    machine.script(&["metrics"], "on").unwrap();
+    machine.script(&["metrics"]).unwrap();
     assert!(machine.calls().contains("--kubelet-insecure-tls") && !machine.calls().contains("delete"));
 
     machine.stand_in(
@@ -204,7 +177,7 @@ fn metrics_server_goes_only_to_tallys_cluster_and_is_removed_if_its_image_is_mis
     );
     assert!(
         machine
-            .script(&["metrics"], "on")
+            .script(&["metrics"])
             .unwrap_err()
             .contains("cannot be pulled")
     );

@@ -135,14 +135,14 @@ fn the_script_replaces_tables_resumes_and_keeps_those_it_could_not_measure() {
     let evaluate = r#"
         echo /target >>.git/info/exclude
         tally=target/benchmarks/$(git rev-parse --short=7 HEAD)/bin/tally
-        mkdir -p "${tally%/*}" reports/results/unweighted
+        mkdir -p "${tally%/*}" reports/results/lost-node
         printf '#!/bin/sh\necho "report: written"; exit 1' >"$tally" && chmod +x "$tally"
-        printf '| kills |\n## Quorum\n| detail |\n' >reports/results/unweighted/README.md
+        printf '| kills |\n## Quorum\n| detail |\n' >reports/results/lost-node/README.md
         printf '| summary |\n## Bursts\n| detail |\n' >reports/results/README.md
-        bash docs/benchmarks.sh kubernetes unweighted"#;
+        bash docs/benchmarks.sh kubernetes lost-node"#;
     assert!(shell(copy.path(), evaluate).status.success());
     assert!(page().contains("<!-- kubernetes -->\n| summary |\n\nMeasured at "));
-    assert!(page().contains("<!-- unweighted -->\n| kills |\n\nMeasured at "));
+    assert!(page().contains("<!-- lost-node -->\n| kills |\n\nMeasured at "));
 
     assert_eq!(
         shell(copy.path(), "touch new; bash docs/benchmarks.sh")

@@ -24,7 +24,6 @@ use tally_platform_reports::{
     Evaluation, EvaluationSection, Recovery, Venue, evaluation_html, evaluation_markdown, evaluation_metrics,
 };
 use tally_platform_target::Location;
-use tally_platform_target::deploy::are_cpu_weights_off;
 
 use tally_runner::comparison::{
     ComparisonPlan, PAGE, count_finished_trials, link, resume_all, write_comparison,
@@ -80,15 +79,9 @@ impl Schedule {
         runs_dir: &Path,
     ) -> Result<Self, String> {
         let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(venue_of(target), trials)?));
-        // Trials with the weights must not be resumed without them.
-        let suffix = if target == Location::Kind && are_cpu_weights_off() {
-            "-unweighted"
-        } else {
-            ""
-        };
         Ok(Self {
             venue: venue_of(target),
-            root: runs_dir.join(format!("evaluation-{}{suffix}", target.name())),
+            root: runs_dir.join(format!("evaluation-{}", target.name())),
             plans: topics.iter().map(plan).collect::<Result<_, String>>()?,
         })
     }

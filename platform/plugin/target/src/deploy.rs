@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 pub use arm::Arm;
 pub use availability::{LOST_NODE_WORKERS, kind_cluster_exists, kind_workers, remove_with_data};
 pub use bundle::Bundle;
-pub use conditions::are_cpu_weights_off;
 pub(crate) use conditions::kind_conditions;
 pub use objects::cluster_scoped_objects;
 pub use ownership::{claim_for_user, is_disposable, name_for_user, require_disposable, stop_and_keep_data};

@@ -1,14 +1,9 @@
-//! Observes the CPU weights that deploy/kind/cluster.sh gives a kind cluster.
+//! Observes whether a kind cluster has lowered CPU weights, as those of earlier builds have. They can decide a result.
 
 use tally_platform_history::KindConditions;
 
 use super::ClusterTarget;
 use super::script::Script;
-
-/// Whether the user asks for a kind cluster with the default CPU weights.
-pub fn are_cpu_weights_off() -> bool {
-    std::env::var("TALLY_KIND_CPU_WEIGHTS").is_ok_and(|value| value == "off")
-}
 
 /// None unless the target is a kind cluster whose nodes can be inspected.
 pub(crate) fn kind_conditions(target: &ClusterTarget) -> Option<KindConditions> {
