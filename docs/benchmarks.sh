@@ -63,7 +63,7 @@ topics=(
   'simulation 3 tests/simulation.py local "$TALLY"'
   'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
   'port-forward 4 tests/benchmarks/port_forward.py "$TALLY"'
-  'kubernetes 125 "$TALLY" evaluate --target kind --only card,functions --out reports/results'
+  'kubernetes 170 "$TALLY" evaluate --target kind --out reports/results'
   'lost-node 22 "$TALLY" evaluate --target kind --only lost-node --out reports/results/lost-node'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )

@@ -19,14 +19,26 @@ fn progress(sandbox: &Sandbox, arguments: &[&str]) -> (u64, u64) {
 #[test]
 fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
     let sandbox = Sandbox::new();
+    let dry_run = ["evaluate", "--target", "kind", "--dry-run"];
+    let published = sandbox.tally(&dry_run).expect(0).out;
+    let topics = published
+        .lines()
+        .filter_map(|line| Some(line.split_once(": ")?.0));
+    assert_eq!(
+        topics.collect::<Vec<_>>(),
+        ["surge", "dependent", "quorum", "checked", "capacity", "functions"]
+    );
+
     let plan = sandbox
-        .tally(&["evaluate", "--target", "kind", "--dry-run"])
+        .tally(&[&dry_run[..], &["--only", "all"]].concat())
         .expect(0)
         .out;
     for part in [
         "functions: 24 of 24 trials to run (hpa-queue+per-function, kalman+shared, kpa+per-function, hpa-queue+shared)",
         "burst: 18 of 18 trials to run (hpa-queue+tuned, kalman, fixed-",
         "recovery: 12 of 12 trials to run (kubelet, direct)",
+        "quorum: 18 of 18 trials to run (kubelet, pbft, pbft alone)",
+        "checked: 18 of 18 trials to run (kubelet, direct, pbft+spare)",
         "dependent: 12 of 12 trials",
         "scaling: 20 of 20 trials",
         "cold: 12 of 12 trials",
@@ -97,8 +109,62 @@ fn the_card_records_scaling_reaction_critical_path_and_quorum_recovery() {
         );
     }
     assert!(value("quorum_lost.time_to_redundancy", "plain pods") > 0.0);
-    assert!(read("quorum.svg").contains("leader killed, quorum lost"));
-    assert!(read("README.md").contains("| Quorum recovery, quorum lost: time to quorum"));
+    assert!(read("quorum.svg").contains("3 leader killed, 4 quorum lost"));
+    assert!(value("worker_killed.outage", "pbft") * 4.0 < value("worker_killed.outage", "pbft alone"));
+    for row in ["quorum lost: time to full", "PBFT alone, worker killed: longest"] {
+        assert!(
+            read("README.md").contains(&format!("| Quorum recovery, {row}")),
+            "{row}"
+        );
+    }
+}
+
+/// All durations here are in virtual time.
+#[test]
+#[ignore = "long: run with --ignored"]
+fn six_checked_pods_mask_a_hang_and_a_liar_for_a_third_of_the_capacity() {
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&[
+            "evaluate",
+            "--only",
+            "checked,capacity",
+            "--trials",
+            "1",
+            "--out",
+            "out",
+        ])
+        .expect(0);
+    let read = |name: &str| std::fs::read_to_string(sandbox.path("out").join(name)).unwrap();
+    let values = |file: &str, metric: &str| {
+        ["plain pods", "direct"].map(|arm| -> f64 {
+            let (figures, start) = (read(file), format!("{metric},{arm},"));
+            let line = figures.lines().find(|line| line.starts_with(&start)).unwrap();
+            line.rsplit(',').next().unwrap().parse().unwrap()
+        })
+    };
+
+    let [plain, checked] = values("checked.csv", "member_hangs.outage");
+    assert!(checked * 1.5 < plain, "{checked} against {plain}");
+    let [plain, checked] = values("checked.csv", "wrong");
+    assert!(plain > 0.0 && checked == 0.0, "{checked} against {plain}");
+    let [plain, checked] = values("capacity.csv", "pod_time_per_answer");
+    assert!(
+        (2.8..3.2).contains(&(checked / plain)),
+        "{checked} against {plain}"
+    );
+
+    let markdown = read("README.md");
+    let summary = markdown.split("\n## ").next().unwrap();
+    assert_eq!(summary.matches("\n![").count(), 2, "{summary}");
+    assert!(
+        summary.contains("| Six checked pods, PBFT with a spare, three killed: "),
+        "{summary}"
+    );
+    // At 400 px, its smallest text is still 10 px high.
+    for picture in ["checked.svg", "checked-arms.svg"] {
+        assert!(read(picture).contains("viewBox=\"-12 -10 476 "), "{picture}");
+    }
 }
 
 /// Finished trials are never run again: not after an interruption, not for a second report, not when more are asked for.
@@ -151,7 +217,7 @@ fn an_interrupted_evaluation_resumes() {
     ] {
         assert!(markdown.contains(part), "{part}: {markdown}");
     }
-    assert!(read("out/dependent.svg").contains("(virtual time, modelled baseline)"));
+    assert!(read("out/dependent.svg").contains("(virtual time)"));
     assert!(read("runs/evaluation-sim/evaluation.html").contains("comparison.html\">"));
 }
 
@@ -199,8 +265,9 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
         "| platform.protocol ",
         "| CPU-seconds ",
         "| Recovery: wrong answers",
-        "Dependent expressions: With expressions whose parts",
-        "Recovery: When a plain pod or a replica of the protocol direct was killed, the longest wait was ",
+        "![Dependent expressions](dependent.svg)",
+        "With expressions whose parts",
+        "When a plain pod or a replica of the protocol direct was killed, the longest wait was ",
         "times the latencies of a burst on kind",
     ] {
         assert!(markdown.contains(part), "{part}: {markdown}");
@@ -213,7 +280,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
         .lines()
         .filter_map(|line| line.find("cannot tell"))
         .collect();
-    assert_eq!(verdicts, [verdicts[0]; 7], "{summary}");
+    assert_eq!(verdicts, [verdicts[0]; 6], "{summary}");
 }
 
 #[test]

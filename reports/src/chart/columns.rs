@@ -6,8 +6,8 @@ use super::plot::{Plot, Size};
 use super::{Arrangement, Axis, Chart, Drawing, Error, LegendEntry, Line, Panel, Style, Timeline, values};
 use crate::run_report::TrialReport;
 
-/// In pixels: the narrowest column whose axes can be read, and the room for the heading of a plot.
-const MIN_WIDTH: u32 = 230;
+/// In pixels: the narrowest column whose axes can be read, so that two fit on a phone, and the room for the heading of a plot.
+const WIDTH: u32 = 230;
 const HEADING_HEIGHT: u32 = 20;
 
 /// What a row of plots shows. Its heading is written into the drawing as it is, so it is a constant.
@@ -39,7 +39,7 @@ pub fn side_by_side(mut chart: Chart, measures: &[Measure], columns: &[Column<'_
         .iter()
         .map(|column| column.trial.summary.seconds.len() as f64);
     let end = lengths.fold(1.0, f64::max);
-    let width = (Size::wide(0).width / columns.len().max(1) as u32).max(MIN_WIDTH);
+    let width = WIDTH;
     let x = Axis::time(end, width as usize / 60);
 
     let mut rows = Vec::new();
@@ -95,10 +95,9 @@ pub fn side_by_side(mut chart: Chart, measures: &[Measure], columns: &[Column<'_
     }
 
     if let Some(Column { trial, .. }) = columns.first() {
-        let faults: Vec<String> = trial
-            .faults
-            .iter()
-            .map(|fault| fault.name.replace('-', " "))
+        let faults: Vec<String> = (1_u32..)
+            .zip(&trial.faults)
+            .map(|(number, fault)| format!("{number} {}", fault.name.replace('-', " ")))
             .collect();
         chart.legend.extend(
             (!faults.is_empty()).then(|| LegendEntry::line(Style::FaultRequested, &faults.join(", "))),
@@ -110,22 +109,11 @@ pub fn side_by_side(mut chart: Chart, measures: &[Measure], columns: &[Column<'_
     Ok(chart.arranged(Arrangement::Columns))
 }
 
-/// Marks the start of each fault with the first word that tells it from the others: `leader` for `leader-killed`.
+/// Marks the start of each fault with its number in the legend. A column has no room for names.
 fn timeline(trial: &TrialReport, end: f64) -> Timeline {
     let mut time = Timeline::until(Some(trial), end);
-    let is_distinct = |word: &&str| {
-        trial
-            .faults
-            .iter()
-            .filter(|fault| fault.name.contains(*word))
-            .count()
-            == 1
-    };
-    for (band, fault) in time.bands.iter_mut().zip(&trial.faults) {
-        (band.active, band.edges) = (None, Vec::new());
-        if let Some(word) = fault.name.split('-').find(is_distinct) {
-            word.clone_into(&mut band.label);
-        }
+    for (number, band) in (1_u32..).zip(&mut time.bands) {
+        (band.active, band.edges, band.label) = (None, Vec::new(), number.to_string());
     }
     time
 }

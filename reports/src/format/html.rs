@@ -93,7 +93,8 @@ pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
         .first()
         .map_or(0, |panel| panel.drawings[0].width as usize);
     let panels_per_row = match chart.arrangement {
-        crate::chart::Arrangement::Columns => chart.panels.len().max(1),
+        // More would be too small to read on a phone.
+        crate::chart::Arrangement::Columns => 2,
         _ => 1,
     };
     let width = panel_width * panels_per_row;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::evaluation::{
-    Remaining, Schedule, TOPICS, Topic, card, check_output_dir, format_estimate, lost_node, venue_of,
+    ALL, Remaining, Schedule, Topic, check_output_dir, format_estimate, lost_node, select, venue_of,
     write_report_files,
 };
 use serde_json::{Value, json};
@@ -25,13 +25,7 @@ use tally_commands::Global;
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
-    let is_selected = |topic: &&Topic| {
-        let selects = |name: &String| {
-            name == topic.name || (name == card::NAME && card::TOPIC_NAMES.contains(&topic.name))
-        };
-        (args.only.is_empty() && !topic.loses_node()) || args.only.iter().any(selects)
-    };
-    let selected: Vec<&Topic> = TOPICS.iter().filter(is_selected).collect();
+    let selected = select(&args.only);
     if let Err(exit) = lost_node::check_selection(&selected, target, output) {
         return exit;
     }
@@ -40,7 +34,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         .partition(|topic| topic.arms(venue_of(target)).is_some());
     // A topic that cannot run here is skipped, unless the user asked for it by name.
     if let Some(topic) = unavailable.first()
-        && !args.only.is_empty()
+        && args.only.iter().any(|name| name == topic.name)
     {
         output.error(
             &format!("the topic `{}` needs a cluster", topic.name),
@@ -138,7 +132,7 @@ fn prepare_cluster(
     });
     // A cluster without resource metrics can run the other topics, so that ends only an evaluation that names its topics.
     let (optional, required): (Vec<_>, Vec<_>) =
-        arms.partition(|(_, arm)| *arm == Arm::HpaCpuSized && args.only.is_empty());
+        arms.partition(|(_, arm)| *arm == Arm::HpaCpuSized && args.only.iter().all(|name| name == ALL));
     let required: Vec<Arm> = required.into_iter().map(|(_, arm)| arm).collect();
     if required.is_empty() {
         return Ok(None);
@@ -201,7 +195,7 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
             output.line(&line);
         }
     }
-    // The "lies" are the wrong results that the recovery topic makes a worker return. A baseline has no replicas to
+    // The "lies" are the wrong results that some topics make a worker return. A baseline has no replicas to
     // mask them, so they are expected there and do not affect the exit code.
     let expected = if evaluation.sections.iter().any(EvaluationSection::loses_node) {
         "the outage of the baseline"

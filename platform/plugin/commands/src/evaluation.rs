@@ -4,7 +4,7 @@
 //! are done.
 //!
 //! A topic's arms are the configurations that it compares, and its venue is where they run: in the simulation, as local
-//! processes, or on a cluster. The recovery topic makes a worker return wrong results (lie). The baseline has no
+//! processes, or on a cluster. Some topics make a worker return wrong results (lie). The baseline has no
 //! replicas to mask that, so its wrong answers are expected and do not decide the exit code.
 
 mod functions;
@@ -30,7 +30,7 @@ use tally_runner::comparison::{
 };
 use tally_runner::run::{Interrupt, Settings};
 pub(crate) use topic::Topic;
-pub(crate) use topics::{TOPICS, card};
+pub(crate) use topics::{ALL, TOPICS, card, select};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_OVERHEAD: Duration = Duration::from_secs(30);
@@ -230,6 +230,7 @@ impl Schedule {
             situation: topic.situation,
             baseline: topic.baseline,
             other_baselines: topic.other_baselines,
+            further_waits: topic.further_waits,
             method: topic.describe_method(self.venue),
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),
@@ -300,6 +301,7 @@ pub(crate) fn check_output_dir(
     let charts = topics.iter().flat_map(|topic| {
         [
             (".svg", Kind::Chart),
+            ("-arms.svg", Kind::Chart),
             ("-cost.svg", Kind::Chart),
             (".csv", Kind::Figures),
         ]

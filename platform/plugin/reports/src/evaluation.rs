@@ -8,7 +8,7 @@ mod section;
 use tally_reports::{Comparison, Detail, Document, Error, Options, Table, Text};
 
 use crate::simulation_error::SimulationError;
-pub use section::{EvaluationSection, OtherBaseline, Venue};
+pub use section::{EvaluationSection, FurtherWait, OtherBaseline, Venue};
 use section::{PLUGINS, text_split_by_sentence};
 
 /// A merged report keeps the opening of its latest part, so this has to hold for any choice of topics.
@@ -86,14 +86,6 @@ impl Evaluation {
             Venue::Cluster => "These figures were measured on a Kubernetes cluster.",
         }));
         doc.paragraph(text_split_by_sentence(INTRODUCTION));
-        for section in self
-            .sections
-            .iter()
-            .filter(|section| section.summary_metric_count > 0)
-        {
-            doc.paragraph(section.finding());
-        }
-
         doc.table(self.summary());
         let origin = Text::from(Self::ORIGIN_PREFIX)
             .then_code(&self.command)
@@ -113,6 +105,13 @@ impl Evaluation {
             "Better or worse needs the whole interval on that side, for ratios by more than 2 %. Each section lists its \
              configurations, or arms. A setting shown as none has its default, or does not apply to that arm.",
         );
+        doc.paragraph(
+            "Each picture has the baseline on the left and the platform on the right, on the same scales; that of the waits is \
+             logarithmic. It shows the pair of trials with the median ratio of their p99 latencies.",
+        );
+        for section in &self.sections {
+            section.write_summary_picture(doc);
+        }
 
         for section in &self.sections {
             doc.section(Detail::Brief, section.title, |doc| {

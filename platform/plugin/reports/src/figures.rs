@@ -61,7 +61,13 @@ const FIGURES: [(&str, &str, Unit, ComputeFigure); 8] = [
 ];
 
 /// The metrics that have a meaning only in some topics.
-const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 9] = [
+const FIGURES_ON_REQUEST: [(&str, &str, Unit, ComputeFigure); 10] = [
+    (
+        "pod_time_per_answer",
+        "pod time for an answer",
+        Unit::Nanoseconds,
+        pod_time_per_answer,
+    ),
     (
         lost_node::ACCEPTED_WAIT,
         "longest wait of an accepted request",
@@ -223,6 +229,15 @@ pub(crate) fn metric_sentence(situation: &str, metric: &MetricResult, baseline: 
 
 pub(crate) fn platform_config(run: &ComparedRun) -> Option<PlatformConfig> {
     StoredSettings::decode(&run.settings).platform_config()
+}
+
+/// The pods' time in the measure phase, in nanoseconds for each answer that arrived in it. At full load it is the inverse of
+/// a pod's capacity.
+fn pod_time_per_answer(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    let (measure, requests) = (trial.measure_phase()?, requests(run)?);
+    let answered = requests.iter().filter_map(answered_at);
+    let answers = answered.filter(|at| measure.contains(*at)).count();
+    (answers > 0).then_some(pod_seconds(run, trial)? * 1e9 / answers as f64)
 }
 
 /// The number of workers, replicas and spares, integrated over the measure phase.

@@ -17,7 +17,7 @@ mod simulation_error;
 
 pub use calibration::{Calibration, CalibrationError};
 pub use evaluation::{
-    Evaluation, EvaluationSection, OtherBaseline, Venue, evaluation_html, evaluation_markdown,
+    Evaluation, EvaluationSection, FurtherWait, OtherBaseline, Venue, evaluation_html, evaluation_markdown,
     evaluation_summary,
 };
 pub use figures::evaluation_metrics;

@@ -243,29 +243,36 @@ impl Recovery {
         [0, 1].map(|arm| unit::count(self.windows.iter().map(|window| window.wrong[arm]).sum()))
     }
 
-    /// Its rows in the summary of an evaluation.
+    /// Its rows in the summary of an evaluation. The counts of lost and wrong answers are there if a member lied, or if any
+    /// trial had one.
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
         let waits = self
             .windows
             .iter()
             .skip(FIRST_FAULT)
             .map(|window| (window, &window.outage));
-        let repairs = self.lost_quorum().into_iter().flat_map(|window| {
-            [
-                (window, &window.time_to_quorum),
-                (window, &window.time_to_redundancy),
-            ]
-        });
+        let repair = self
+            .lost_quorum()
+            .map(|window| (window, &window.time_to_redundancy));
         let times = waits
-            .chain(repairs)
+            .chain(repair)
             .filter_map(|(window, metric)| metric_row(&format!("{title}, {}", window.name), metric));
+
+        let has_wrong = self
+            .windows
+            .iter()
+            .any(|window| window.has_liar || window.wrong != [0; 2]);
+        let counts = self.per_trial.iter().zip([self.lost != [0; 2], has_wrong]);
+        let shown = counts.filter(|(_, is_shown)| *is_shown);
         times
-            .chain(
-                self.per_trial
-                    .iter()
-                    .filter_map(|metric| metric_row(title, metric)),
-            )
+            .chain(shown.filter_map(|(metric, _)| metric_row(title, metric)))
             .collect()
+    }
+
+    /// The row of the longest wait in the window with this name.
+    pub(crate) fn wait_row(&self, title: &str, window: &str) -> Option<Vec<Text>> {
+        let compared = self.windows.iter().find(|compared| compared.name == window)?;
+        metric_row(&format!("{title}, {window}"), &compared.outage)
     }
 
     /// The times of all windows, each with the name of its window.

@@ -1,13 +1,13 @@
 //! Merges a partial evaluation (`tally evaluate --only`) into an earlier Markdown report. The trials of the other
 //! topics are usually gone, so their text is kept.
 //!
-//! A topic appears in up to three places: a finding (`Title: ...`) and a table row in the report's opening, and its own
-//! `## Title` section.
+//! A topic appears in up to three places: a table row and a picture (`![Title](...)`) in the report's opening, and its own
+//! `## Title` section. Older reports have a sentence (`Title: ...`) in place of the picture. Either is its *finding*.
 //!
 //! Released reports store these only as Markdown, and only this file takes it apart. It matches Markdown syntax, and titles and
 //! labels that it shares with the writer.
 
-use tally_platform_reports::{Evaluation, EvaluationSection, Venue};
+use tally_platform_reports::{Evaluation, Venue};
 
 use super::TOPICS;
 
@@ -35,11 +35,11 @@ fn is_row_of(line: &str, title: &str) -> bool {
         .is_some_and(|cells| cells.starts_with(title))
 }
 
-/// Whether a paragraph of the opening states the result of a topic.
+/// Whether a paragraph of the opening shows the result of a topic.
 fn is_finding_of(paragraph: &str, title: &str) -> bool {
-    paragraph
-        .strip_prefix(EvaluationSection::finding_label(title).as_str())
-        .is_some_and(|rest| rest.starts_with(' '))
+    [format!("![{title}]("), format!("{title}: ")]
+        .iter()
+        .any(|start| paragraph.starts_with(start))
 }
 
 /// `new`, with the sections, findings and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
@@ -110,6 +110,17 @@ mod tests {
             assert_eq!(keep_other_topics(NEW, earlier), merged);
         }
         assert_eq!(keep_other_topics(EARLIER, merged), EARLIER);
+    }
+
+    #[test]
+    fn a_picture_replaces_an_older_sentence_and_is_kept_like_one() {
+        let with_picture = NEW.replace("Recovery: three.", "![Recovery](recovery.svg)");
+        let merged = keep_other_topics(&with_picture, EARLIER);
+        assert!(merged.starts_with("# T\n\nBursts: one.\n\n![Recovery](recovery.svg)\n\nWritten"));
+
+        let bursts = "# T\n\n![Bursts](burst.svg)\n\n## Bursts\n\nnew\n";
+        let again = keep_other_topics(bursts, &merged);
+        assert!(again.starts_with("# T\n\n![Bursts](burst.svg)\n\n![Recovery](recovery.svg)\n\n## "));
     }
 
     #[test]

@@ -8,12 +8,15 @@ use std::time::Duration;
 use tally_config::Experiment;
 use tally_model::sync_phase;
 use tally_platform_config::PlatformExperiment as _;
-use tally_platform_reports::{OtherBaseline, Venue};
+use tally_platform_reports::{FurtherWait, OtherBaseline, Venue};
 use tally_runner::comparison::{Arm, ComparisonPlan};
 use tally_runner::run::seed;
 
 /// An arm's label, and the values that it changes. On a cluster, a label such as `hpa-queue` or `highly-available` selects Kubernetes objects.
 pub(super) type ArmSpec = (&'static str, &'static [(&'static str, &'static str)]);
+
+/// An arm that sets this key is left out on local processes, which have no spares.
+pub(super) const SPARES: &str = "platform.spares";
 
 /// When the load `surge` of an experiment rises.
 const SURGE_AT: Duration = Duration::from_secs(2);
@@ -33,6 +36,8 @@ pub(crate) struct Topic {
     pub(super) baseline: &'static str,
     /// The later arms that are baselines too.
     pub(super) other_baselines: &'static [OtherBaseline],
+    /// The waits of later arms that the summary shows.
+    pub(super) further_waits: &'static [FurtherWait],
     /// What is run.
     pub(super) description: &'static str,
     /// The arms on a cluster. With `None`, the topic is simulated on every target.
@@ -62,6 +67,8 @@ pub(super) enum Question {
     Repair,
     /// The same, also for a member that hangs and one that lies.
     Recovery,
+    /// The same again, with pods that start as slowly as on kind.
+    Masking,
     /// What clients see when a node of a kind cluster dies.
     LostNode,
 }
@@ -77,12 +84,15 @@ pub(crate) struct Arms {
 impl Topic {
     /// Whether its faults are compared one by one.
     pub(super) fn is_recovery(&self) -> bool {
-        matches!(self.question, Question::Repair | Question::Recovery)
+        matches!(
+            self.question,
+            Question::Repair | Question::Recovery | Question::Masking
+        )
     }
 
     /// Whether its baseline is expected to give wrong answers.
     pub(super) fn has_liar(&self) -> bool {
-        self.question == Question::Recovery
+        matches!(self.question, Question::Recovery | Question::Masking)
     }
 
     /// Whether it kills a node. It then needs a kind cluster of its own, and runs only if it is asked for alone.
@@ -132,11 +142,17 @@ impl Topic {
         };
 
         for (label, changes) in self.arms(venue).into_iter().flat_map(|arms| arms.all) {
+            if venue == Venue::Processes && changes.iter().any(|(key, _)| *key == SPARES) {
+                continue;
+            }
             let mut changes: Vec<_> = changes.iter().map(|(key, value)| change(key, value)).collect();
             if venue == Venue::Simulation {
                 // The machine whose costs were fitted to a kind cluster.
                 changes.push(change("platform.cpus", 2));
-                if matches!(self.question, Question::Reaction | Question::Repair) {
+                if matches!(
+                    self.question,
+                    Question::Reaction | Question::Repair | Question::Masking
+                ) {
                     // The start of a pod on kind, fitted to the topic `burst`. The topics of the other questions were
                     // tuned and released without it.
                     changes.push(change("platform.start_delay", "2s"));

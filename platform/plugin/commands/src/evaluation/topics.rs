@@ -5,6 +5,7 @@
 //! own policies.
 
 pub(crate) mod card;
+mod checked;
 mod lost_node;
 
 use tally_platform_reports::OtherBaseline;
@@ -147,18 +148,40 @@ const SCALED_TO_ZERO: OtherBaseline = OtherBaseline {
     arm: 2,
     name: "a model of Knative that scales to zero",
     metric_keys: &["quiet_p99", "pod_seconds"],
+    is_in_summary: false,
 };
 const ONE_DEPLOYMENT: OtherBaseline = OtherBaseline {
     arm: 3,
     name: "one shared Deployment",
     metric_keys: &["latency_p99", "pod_seconds"],
+    is_in_summary: true,
 };
+
+/// The topics whose results the repository publishes. They run if none is named.
+const PUBLISHED: [&str; 6] = ["surge", "dependent", "quorum", "checked", "capacity", "functions"];
+/// The value of `--only` that selects every topic that can share a cluster with others.
+pub(crate) const ALL: &str = "all";
+
+/// The topics that these values of `--only` select.
+pub(crate) fn select(only: &[String]) -> Vec<&'static Topic> {
+    let is_selected = |topic: &&Topic| {
+        let selects = |name: &String| match name.as_str() {
+            ALL => !topic.loses_node(),
+            card::NAME => card::TOPIC_NAMES.contains(&topic.name),
+            name => name == topic.name,
+        };
+        only.iter().any(selects) || (only.is_empty() && PUBLISHED.contains(&topic.name))
+    };
+    TOPICS.iter().filter(is_selected).collect()
+}
 
 /// All topics, in reading order.
 pub(crate) const TOPICS: &[Topic] = &[
     card::SURGE,
     card::DEPENDENT,
     card::QUORUM,
+    checked::CHECKED,
+    checked::CAPACITY,
     Topic {
         name: "functions",
         title: "Many functions",
@@ -167,6 +190,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With 20 functions, most of them rarely called",
         baseline: "a Deployment for each function",
         other_baselines: &[ONE_DEPLOYMENT, SCALED_TO_ZERO],
+        further_waits: &[],
         description: "Twenty functions get 13 calls/s together. The busiest gets 10 a second, and eight get fewer than one a \
             minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them. One baseline \
             keeps at least one pod for each function, the second scales each to zero by a model of Knative's \
@@ -220,6 +244,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With 100 functions, most of them rarely called",
         baseline: "a Deployment for each function",
         other_baselines: &[ONE_DEPLOYMENT, SCALED_TO_ZERO],
+        further_waits: &[],
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
             one. The pool and the shared Deployment are five times as large.",
         cluster_arms: None,
@@ -247,6 +272,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When the load jumped from 4 to 140 requests/s and each worker held one task",
         baseline: "a tuned Kubernetes autoscaler",
         other_baselines: &[],
+        further_waits: &[],
         description: "The load rises from 4 to 140 requests/s for 35 s, over four operations of 70 ms each, and is then quiet \
             for a minute. Every pod has one slot, and no arm has replicas. The kalman policy and the autoscaler were \
             tuned on another burst, the autoscaler also in the number of its Deployments. The fixed capacity \
@@ -312,6 +338,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When each worker held 16 tasks in the same burst",
         baseline: "one Deployment of the same workers",
         other_baselines: &[],
+        further_waits: &[],
         description: "The burst of 140 requests/s meets workers with 16 slots. Its tasks only wait, and keep ten slots busy, \
             so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
         cluster_arms: Some(Arms {
@@ -337,6 +364,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When the load on one operation jumped from 4 to 45 requests/s",
         baseline: "an eager Kubernetes autoscaler",
         other_baselines: &[],
+        further_waits: &[],
         description: "The load on one operation of 50 ms rises from 4 to 45 requests/s. The reaction lasts from the onset of \
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
@@ -375,6 +403,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "With bursts between long silences",
         baseline: "KEDA",
         other_baselines: &[],
+        further_waits: &[],
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -401,6 +430,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "On a production trace",
         baseline: "a tuned Kubernetes autoscaler",
         other_baselines: &[],
+        further_waits: &[],
         description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
             as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
         cluster_arms: None,
@@ -425,6 +455,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "At the first call of a function",
         baseline: "a Deployment that is scaled up from zero",
         other_baselines: &[],
+        further_waits: &[],
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
         cluster_arms: Some(Arms {
@@ -446,6 +477,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         situation: "When a plain pod or a replica of the protocol direct was killed",
         baseline: "two plain pods",
         other_baselines: &[],
+        further_waits: &[],
         description: "Under 35 requests/s, each trial has a window of 12 s without a fault, the control, and then one for \
             each fault: a member is killed, hangs for 8 s, and lies for 8 s. Each arm is one shared \
             pool: the baseline has two plain pods, and direct has one set of three \
@@ -526,6 +558,8 @@ mod tests {
             Some(Sets::ScaledByDepth(1)),
             Some(Sets::Managed),
             Some(Sets::Deployed(5)),
+            Some(Sets::Deployed(6)),
+            Some(Sets::Deployed(6)),
             Some(Sets::ScaledByDepth(1)),
             None,
             Some(Sets::ScaledByDepth(1)),
@@ -540,22 +574,30 @@ mod tests {
         assert_eq!(objects.collect::<Vec<_>>(), expected);
     }
 
-    /// A longer table would be cut in Markdown.
-    #[test]
-    fn the_summary_has_at_most_forty_rows() {
-        let rows = TOPICS.iter().filter(|topic| !topic.loses_node()).map(|topic| {
+    /// An upper bound on the rows of the summary.
+    fn summary_rows(only: &[String]) -> usize {
+        let rows = select(only).into_iter().map(|topic| {
             let faults = topic.plan(Venue::Cluster, Some(1)).unwrap().experiments[0][0]
                 .faults
                 .len();
             let others = topic
                 .other_baselines
                 .iter()
-                .filter(|_| topic.metrics_in_summary > 0);
+                .filter(|other| other.is_in_summary && topic.metrics_in_summary > 0);
             topic.metrics_in_summary
                 + others.map(|other| other.metric_keys.len()).sum::<usize>()
+                + topic.further_waits.len()
                 + faults
-                + 4 * usize::from(topic.is_recovery())
+                + usize::from(topic.is_recovery())
         });
-        assert!(rows.sum::<usize>() <= 40);
+        rows.sum()
+    }
+
+    /// A table of more than forty rows would be cut in Markdown.
+    #[test]
+    fn the_summary_is_short() {
+        assert_eq!(select(&[]).len(), PUBLISHED.len());
+        assert!(summary_rows(&[]) <= 26);
+        assert!(summary_rows(&[ALL.to_owned()]) <= 40);
     }
 }

@@ -35,23 +35,16 @@ impl CpuWeights {
         })
     }
 
-    pub(super) const fn label(self) -> &'static str {
+    /// None for the weights of a stock cluster.
+    pub(super) const fn caveat(self) -> Option<&'static str> {
         match self {
-            Self::Lowered => "Tally's CPU weights",
-            Self::Default => "default CPU weights",
-            Self::Unknown => "unknown CPU weights",
-        }
-    }
-
-    pub(super) const fn sentence(self) -> &'static str {
-        match self {
-            Self::Lowered => {
-                "In all arms Kubernetes' own processes had a lowered CPU weight, which favours running pods over starting ones."
+            Self::Lowered => Some(
+                "In all arms Kubernetes' own processes had a lowered CPU weight, which favours running pods over starting ones.",
+            ),
+            Self::Default => None,
+            Self::Unknown => {
+                Some("The cluster's CPU weights differed between the trials, or were not recorded.")
             }
-            Self::Default => {
-                "The cluster had the default CPU weights, with which a starting pod slows the running ones."
-            }
-            Self::Unknown => "The cluster's CPU weights differed between the trials, or were not recorded.",
         }
     }
 }

@@ -42,9 +42,16 @@ pub(super) fn typical_pair(arms: &[Arm]) -> usize {
     ratios.get(ratios.len() / 2).map_or(0, |(pair, _)| *pair)
 }
 
+/// Draws the trials of the pair with the index `pair`.
+///
 /// The gateway's count of pods is stale while its control plane is down, so a lost node shows failures in their place.
-pub(super) fn picture(arms: &[Arm], shows_critical_path: bool, loses_node: bool) -> Result<Chart, Error> {
-    let pair = typical_pair(arms);
+pub(super) fn picture(
+    title: &str,
+    arms: &[Arm],
+    pair: usize,
+    shows_critical_path: bool,
+    loses_node: bool,
+) -> Result<Chart, Error> {
     let shown: Vec<(&str, &ComparedRun, &TrialReport)> = arms
         .iter()
         .filter_map(|arm| {
@@ -100,14 +107,9 @@ pub(super) fn picture(arms: &[Arm], shows_critical_path: bool, loses_node: bool)
         shows_orders.then(|| LegendEntry::line(ORDERED, "pods ordered")),
         shows_critical_path.then(|| LegendEntry::line(CRITICAL_PATH, "longest critical path")),
     ];
-    let description = "All arms have the same scales; that of the waits is logarithmic.";
     let chart = Chart::new(
-        if loses_node {
-            "Load, failures and latency over time"
-        } else {
-            "Load, pods and latency over time"
-        },
-        description,
+        title,
+        "One trial of each arm, over time.",
         Vec::new(),
         legend.into_iter().flatten().collect(),
     );

@@ -24,7 +24,7 @@ const BASELINE_ARM: usize = 0;
 const PLATFORM_ARM: usize = 1;
 const POD_SECONDS: &str = "pod_seconds";
 
-/// A further arm that the summary compares the platform with.
+/// A further arm that the platform is compared with.
 #[derive(Clone, Copy, Debug)]
 pub struct OtherBaseline {
     /// Its index among the arms.
@@ -33,6 +33,19 @@ pub struct OtherBaseline {
     pub name: &'static str,
     /// The keys of the metrics that are compared.
     pub metric_keys: &'static [&'static str],
+    /// Whether the summary has these rows, as it does for the strongest baselines. Otherwise the section has them.
+    pub is_in_summary: bool,
+}
+
+/// A row of the summary with the longest wait of a further arm during one fault.
+#[derive(Clone, Copy, Debug)]
+pub struct FurtherWait {
+    /// Its index among the arms.
+    pub arm: usize,
+    /// What it is, for a reader who knows no arms: `PBFT alone`.
+    pub name: &'static str,
+    /// The fault's name, with spaces for its hyphens.
+    pub window: &'static str,
 }
 
 /// Where trials run.
@@ -59,6 +72,8 @@ pub struct EvaluationSection {
     pub baseline: &'static str,
     /// The later arms that are baselines too.
     pub other_baselines: &'static [OtherBaseline],
+    /// The waits of later arms that the summary shows.
+    pub further_waits: &'static [FurtherWait],
     /// What was run, and what the baseline is.
     pub method: String,
     /// The keys of the metrics that it shows.
@@ -80,11 +95,6 @@ pub struct EvaluationSection {
 }
 
 impl EvaluationSection {
-    /// Begins the finding of the section with this title. Stored Markdown reports are merged by it, so it must not change.
-    pub fn finding_label(title: &str) -> String {
-        format!("{title}:")
-    }
-
     /// Whether it is about a lost node. Its baseline is then Tally's own platform too.
     pub fn loses_node(&self) -> bool {
         self.metric_keys == LOST_NODE_METRICS
@@ -92,22 +102,17 @@ impl EvaluationSection {
 
     /// Its rows in the summary, which the section does not repeat.
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
-        // The weights decide how much a repair disturbs the other pods.
-        let title = match CpuWeights::of(&self.arms).filter(|_| !self.recoveries.is_empty()) {
-            Some(weights) => format!("{} ({})", self.title, weights.label()),
-            None if self.loses_node() => format!("{}, against {}", self.title, self.baseline),
-            None => self.title.to_owned(),
+        let title = if self.loses_node() {
+            format!("{}, against {}", self.title, self.baseline)
+        } else {
+            self.title.to_owned()
         };
         let mut rows = self.rows(
             PLATFORM_ARM,
             &self.metric_keys[..self.summary_metric_count],
             &format!("{title}: "),
         );
-        for other in self
-            .other_baselines
-            .iter()
-            .filter(|_| self.summary_metric_count > 0)
-        {
+        for other in self.other_baselines.iter().filter(|other| self.summarises(other)) {
             let prefix = format!("{title}, against {}: ", other.name);
             rows.extend(
                 self.against(other)
@@ -118,10 +123,18 @@ impl EvaluationSection {
         if let Some(recovery) = self.recoveries.first() {
             rows.extend(recovery.summary(&title));
         }
+        rows.extend(self.further_waits.iter().filter_map(|wait| {
+            let recovery = self.recoveries.get(wait.arm - PLATFORM_ARM)?;
+            recovery.wait_row(&format!("{title}, {}", wait.name), wait.window)
+        }));
         if self.loses_node() {
             rows.extend(lost_node::summary(&format!("{title}: "), &self.arms));
         }
         rows
+    }
+
+    const fn summarises(&self, other: &OtherBaseline) -> bool {
+        other.is_in_summary && self.summary_metric_count > 0
     }
 
     /// The platform's metrics beside those of another baseline.
@@ -142,8 +155,8 @@ impl EvaluationSection {
             .collect()
     }
 
-    /// Its title, then its result in plain sentences without the labels of arms.
-    pub(super) fn finding(&self) -> Text {
+    /// Its result in plain sentences without the labels of arms.
+    fn finding(&self) -> Text {
         let cost_sentence = |metric: &MetricResult| {
             format!(
                 "That took {} pod-seconds against {}.",
@@ -151,7 +164,7 @@ impl EvaluationSection {
                 metric.show_median(BASELINE_ARM)
             )
         };
-        let mut sentences = vec![Self::finding_label(self.title)];
+        let mut sentences = Vec::new();
         if let Some(recovery) = self.recoveries.first() {
             sentences.extend(recovery.finding(self.situation, self.baseline));
         } else if self.loses_node() {
@@ -182,24 +195,35 @@ impl EvaluationSection {
             }));
         }
         sentences.extend(self.recoveries.first().map(Recovery::totals_sentence));
-        sentences.extend(CpuWeights::of(&self.arms).map(|weights| weights.sentence().to_owned()));
+        sentences.extend(
+            CpuWeights::of(&self.arms)
+                .and_then(CpuWeights::caveat)
+                .map(str::to_owned),
+        );
         text_split_by_sentence(&sentences.join(" "))
     }
 
     /// The files beside the Markdown, each with its name.
     pub(super) fn files(&self) -> Result<Vec<(String, String)>, Error> {
+        // A picture may be seen without its report. The title has to fit into two columns.
         let origin = match self.venue {
-            Venue::Simulation => "virtual time, modelled baseline",
-            Venue::Processes => "local processes, modelled baseline",
-            Venue::Cluster => "measured on a cluster",
+            Venue::Simulation => "virtual time",
+            Venue::Processes => "local processes",
+            Venue::Cluster => "on a cluster",
         };
-        let weights = CpuWeights::of(&self.arms).map(|weights| format!(", {}", weights.label()));
-        let title = format!("{} ({origin}{})", self.title, weights.unwrap_or_default());
+        let title = format!("{} ({origin})", self.title.trim_end_matches(", simulated"));
 
         let mut files = vec![
-            (format!("{}.svg", self.name), to_svg(&title, &self.picture()?)?),
+            (
+                format!("{}.svg", self.name),
+                to_svg(&title, &self.summary_picture()?)?,
+            ),
             (format!("{}.csv", self.name), self.figures_csv()),
         ];
+        if self.has_further_arms() {
+            let chart = self.picture(&self.arms)?;
+            files.push((format!("{}-arms.svg", self.name), to_svg(&title, &chart)?));
+        }
         if let Some(chart) = self.cost_chart()? {
             files.push((format!("{}-cost.svg", self.name), to_svg(&title, &chart)?));
         }
@@ -250,9 +274,26 @@ impl EvaluationSection {
             .collect()
     }
 
-    fn picture(&self) -> Result<Chart, Error> {
+    const fn has_further_arms(&self) -> bool {
+        self.arms.len() > PLATFORM_ARM + 1
+    }
+
+    /// The baseline beside the platform.
+    fn summary_picture(&self) -> Result<Chart, Error> {
+        self.picture(self.arms.get(..=PLATFORM_ARM).unwrap_or(&self.arms))
+    }
+
+    /// Stored Markdown reports are merged by the description of this picture, so it must stay the title.
+    pub(super) fn write_summary_picture(&self, doc: &mut Document) {
+        doc.chart(|| self.summary_picture());
+        doc.image(self.title, format!("{}.svg", self.name));
+    }
+
+    fn picture(&self, arms: &[Arm]) -> Result<Chart, Error> {
         picture(
-            &self.arms,
+            self.title,
+            arms,
+            typical_pair(&self.arms),
             self.metric_keys.contains(&"critical_path_p99"),
             self.loses_node(),
         )
@@ -324,25 +365,11 @@ impl EvaluationSection {
     }
 
     pub(super) fn write(&self, doc: &mut Document) {
+        doc.paragraph(self.finding());
         doc.paragraph(text_split_by_sentence(&self.method));
-        if let Some(weights) = CpuWeights::of(&self.arms) {
-            doc.paragraph(weights.sentence());
-        }
-
-        doc.chart(|| self.picture());
-        doc.image(
-            if self.loses_node() {
-                "Load, failures and latency over time, for each arm"
-            } else {
-                "Load, pods and latency over time, for each arm"
-            },
-            format!("{}.svg", self.name),
-        );
-        doc.paragraph(format!(
-            "The picture shows trial {} of each arm, which has the median ratio of the first two arms' p99 latencies. Its scale of waits is logarithmic.",
-            typical_pair(&self.arms) + 1
-        ));
-        if self.arms.len() > 2 {
+        if self.has_further_arms() {
+            doc.chart(|| self.picture(&self.arms));
+            doc.image("All arms over time", format!("{}-arms.svg", self.name));
             doc.table(self.medians_table());
         }
         doc.table(self.settings_table());
@@ -377,11 +404,10 @@ impl EvaluationSection {
             }
         }
 
-        // A section that is in the summary has these rows there.
         for other in self
             .other_baselines
             .iter()
-            .filter(|_| self.summary_metric_count == 0)
+            .filter(|other| !self.summarises(other))
         {
             let metrics = self.against(other);
             let rows = metrics
@@ -396,9 +422,10 @@ impl EvaluationSection {
 
         let trials = self.comparison.arms.iter().map(|arm| arm.trials.len()).min();
         doc.paragraph(format!(
-            "{} of each arm. {}",
+            "{} of each arm. {} The pictures show trial {}.",
             unit::plural(trials.unwrap_or(0), "trial"),
-            tally_reports::safety_sentence(&self.comparison)
+            tally_reports::safety_sentence(&self.comparison),
+            typical_pair(&self.arms) + 1
         ));
         for note in &self.comparison.notes {
             doc.paragraph(note);

@@ -1,7 +1,7 @@
 //! The topics of `--only card`, which show what Tally is for: request bursts, dependent expressions, and killed workers
 //! and followers, with latency, scaling reaction and quorum recovery beside Kubernetes.
 
-use tally_platform_reports::OtherBaseline;
+use tally_platform_reports::{FurtherWait, OtherBaseline};
 
 use super::{
     BURST_FIXED, DOWN_WINDOW, HPA_MODEL, HPA_TARGET, HPA_UP_PODS, PROTOCOL, SCALER, THRESHOLD_KEY, TRIALS,
@@ -41,13 +41,16 @@ pub(super) const SURGE: Topic = Topic {
             arm: 3,
             name: "an HPA on CPU",
             metric_keys: &["latency_p99", "pod_seconds"],
+            is_in_summary: false,
         },
         OtherBaseline {
             arm: 4,
             name: "fixed capacity",
             metric_keys: &["latency_p99", "pod_seconds"],
+            is_in_summary: true,
         },
     ],
+    further_waits: &[],
     description: "The load rises from 4 to 70 requests/s for 30 s, and is then quiet for 28 s. A task takes 140 ms, of \
         which 4 % compute. Every pod has one slot, and no arm has replicas. Each autoscaler begins with four pods and may \
         grow to twelve; the fixed capacity has twelve throughout. The platform has two policies: kalman, which the \
@@ -83,17 +86,17 @@ pub(super) const SURGE: Topic = Topic {
     default_trials: TRIALS,
     metric_keys: &[
         "latency_p99",
-        "latency_p50",
         "pod_seconds",
-        "until_ordered",
         "until_serving",
+        "latency_p50",
+        "until_ordered",
         "until_released",
         "warm_pods",
         "final_pods",
         "cpu_seconds",
         "success_rate",
     ],
-    metrics_in_summary: 6,
+    metrics_in_summary: 3,
 };
 
 const WHOLE_AND_SPLIT: Arms = Arms {
@@ -110,6 +113,7 @@ pub(super) const DEPENDENT: Topic = Topic {
     situation: "With expressions whose parts depend on each other",
     baseline: "the same platform when one worker computes each expression whole",
     other_baselines: &[],
+    further_waits: &[],
     description: "Five trees and two chains a second, of operations that take 30 ms each, on four workers for each \
         operation. The platform splits an expression into tasks and runs the independent ones in parallel, which \
         shortens a tree, but not a chain. The critical path is the service \
@@ -126,7 +130,7 @@ pub(super) const DEPENDENT: Topic = Topic {
         "cpu_seconds",
         "success_rate",
     ],
-    metrics_in_summary: 2,
+    metrics_in_summary: 1,
 };
 
 /// One set, whose five pods are as many as the baseline has.
@@ -141,6 +145,19 @@ const PBFT: ArmSpec = (
     ],
 );
 
+/// The same without the fallback, so that every answer is ordered.
+const PBFT_ALONE: ArmSpec = (
+    "pbft alone",
+    &[
+        (PROTOCOL, "pbft"),
+        (SCALER, "fixed-1"),
+        ("platform.fallback", "false"),
+        ("fault.1.role", "follower"),
+        ("fault.2.role", "leader"),
+        ("fault.3.role", "follower"),
+    ],
+);
+
 pub(super) const QUORUM: Topic = Topic {
     name: "quorum",
     title: "Quorum recovery",
@@ -149,20 +166,32 @@ pub(super) const QUORUM: Topic = Topic {
     situation: "When the worker of the only PBFT set was killed",
     baseline: "five plain pods that lost as many",
     other_baselines: &[],
+    further_waits: &[
+        FurtherWait {
+            arm: 2,
+            name: "PBFT alone",
+            window: "worker killed",
+        },
+        FurtherWait {
+            arm: 2,
+            name: "PBFT alone",
+            window: "quorum lost",
+        },
+    ],
     description: "Under 30 requests/s of 50 ms each, a trial has a window of 10 s without a fault, the control, and then \
         one for each kill. The platform has one set of a worker and four replicas, which agree on each answer by the \
         protocol PBFT. One replica leads, three follow, and any three are a quorum. The set loses the worker, a follower, \
-        the leader, and then three followers at once, and so its quorum. While the worker is gone, the scheduler asks \
-        the replicas itself. The baseline has five plain pods, and loses \
-        one, one, one and three. Any of them can answer alone, and nothing checks its answers. Both arms have Tally's \
+        the leader, and then three followers at once, and so its quorum. While the set cannot order, the scheduler asks \
+        the replicas itself, except in the arm pbft alone. The baseline has five plain pods, and loses \
+        one, one, one and three. Any of them can answer alone, and nothing checks its answers. All arms have Tally's \
         gateway, queues and scheduler, default timeouts and no spares.",
     cluster_arms: Some(Arms {
-        all: &[("kubelet", &[]), PBFT],
+        all: &[("kubelet", &[]), PBFT, PBFT_ALONE],
         description: "The baseline is a Deployment, whose containers the kubelet restarts. The last fault hits one of them \
             for the second time. The kubelet delays that restart, so it is left out of the time to full redundancy.",
     }),
     modelled_arms: Some(Arms {
-        all: &[("plain pods", &[]), PBFT],
+        all: &[("plain pods", &[]), PBFT, PBFT_ALONE],
         description: "There is no model of the kubelet: the platform replaces the baseline's pods too.",
     }),
     default_trials: TRIALS,

@@ -18,6 +18,7 @@ pub(super) const LOST_NODE: Topic = Topic {
     situation: "The node of the active scheduler was dead for 45 s",
     baseline: "the default manifests",
     other_baselines: &[],
+    further_waits: &[],
     description: "Two PBFT sets answer 10 requests/s of 500 ms each, on a kind cluster with four workers. The node of the \
         active scheduler is killed with whatever else runs there, and started again after 45 s. Both arms are Tally's \
         platform. The baseline has the default manifests, with one pod of each role and one member of etcd, which \
