@@ -116,9 +116,9 @@ fn every_rule_finds_what_is_planted() {
 }
 
 /// Resource requests decide how many pods fit and how much of a busy machine each gets, so arms with different requests would
-/// differ in more than their policy.
+/// differ in more than their policy. So would arms of which one has to wait for volumes.
 #[test]
-fn workers_of_an_autoscaler_on_depth_request_what_ours_do() {
+fn workers_of_an_autoscaler_on_depth_request_what_ours_do_and_start_alike() {
     let Some(overlays) = overlays() else { return };
     let ours = std::fs::read(rendered::deploy().join("base/workers/pod.json")).unwrap();
     let ours: Value = serde_json::from_slice(&ours).unwrap();
@@ -138,5 +138,11 @@ fn workers_of_an_autoscaler_on_depth_request_what_ours_do() {
             expected["limits"]["memory"] = "1Gi".into();
         }
         assert_eq!(theirs["resources"], expected);
+        for spec in [&ours["spec"], &worker["spec"]["template"]["spec"]] {
+            assert_eq!(spec.get("volumes"), None);
+            let mut env = spec["containers"][0]["env"].as_array().unwrap().iter();
+            let config = env.find(|one| one["name"] == "TALLY_CONFIG_JSON").unwrap();
+            assert_eq!(config["valueFrom"]["configMapKeyRef"]["key"], "platform.json");
+        }
     }
 }

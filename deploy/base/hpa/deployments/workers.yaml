@@ -24,7 +24,8 @@ spec:
         args: [serve, worker]
         env:
         - {name: TALLY_OPERATION, value: add}
-        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CONFIG_JSON
+          valueFrom: {configMapKeyRef: {name: tally-config, key: platform.json}}
         - name: TALLY_CLUSTER
           valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
         - name: TALLY_POD_NAME
@@ -42,12 +43,6 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-        volumeMounts:
-        - {name: config, mountPath: /etc/tally, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-      volumes:
-      - {name: config, configMap: {name: tally-config}}
-      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -73,7 +68,8 @@ spec:
         args: [serve, worker]
         env:
         - {name: TALLY_OPERATION, value: sub}
-        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CONFIG_JSON
+          valueFrom: {configMapKeyRef: {name: tally-config, key: platform.json}}
         - name: TALLY_CLUSTER
           valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
         - name: TALLY_POD_NAME
@@ -91,12 +87,6 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-        volumeMounts:
-        - {name: config, mountPath: /etc/tally, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-      volumes:
-      - {name: config, configMap: {name: tally-config}}
-      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -122,7 +112,8 @@ spec:
         args: [serve, worker]
         env:
         - {name: TALLY_OPERATION, value: mul}
-        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CONFIG_JSON
+          valueFrom: {configMapKeyRef: {name: tally-config, key: platform.json}}
         - name: TALLY_CLUSTER
           valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
         - name: TALLY_POD_NAME
@@ -140,12 +131,6 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-        volumeMounts:
-        - {name: config, mountPath: /etc/tally, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-      volumes:
-      - {name: config, configMap: {name: tally-config}}
-      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -171,7 +156,8 @@ spec:
         args: [serve, worker]
         env:
         - {name: TALLY_OPERATION, value: div}
-        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CONFIG_JSON
+          valueFrom: {configMapKeyRef: {name: tally-config, key: platform.json}}
         - name: TALLY_CLUSTER
           valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
         - name: TALLY_POD_NAME
@@ -189,12 +175,6 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-        volumeMounts:
-        - {name: config, mountPath: /etc/tally, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-      volumes:
-      - {name: config, configMap: {name: tally-config}}
-      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
 ---
 # Runs functions. Tally scales it up from zero when the first request of an experiment with calls is due.
 # A shared pool, and the layer of a single function, each get a copy of it: worker-shared, worker-fn0 and so on.
@@ -223,7 +203,8 @@ spec:
         args: [serve, worker]
         env:
         - {name: TALLY_OPERATION, value: call}
-        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CONFIG_JSON
+          valueFrom: {configMapKeyRef: {name: tally-config, key: platform.json}}
         - name: TALLY_CLUSTER
           valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
         - name: TALLY_POD_NAME
@@ -241,9 +222,3 @@ spec:
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 1Gi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-        volumeMounts:
-        - {name: config, mountPath: /etc/tally, readOnly: true}
-        - {name: tmp, mountPath: /tmp}
-      volumes:
-      - {name: config, configMap: {name: tally-config}}
-      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}

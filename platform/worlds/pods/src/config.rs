@@ -1,4 +1,4 @@
-//! The settings of a pod: environment variables, and the platform's configuration in a mounted file.
+//! The settings of a pod: environment variables, and the platform's configuration in one of them or in a mounted file.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -111,6 +111,17 @@ impl Reader<'_> {
         }
     }
 
+    /// The platform's configuration. Members get it in a variable, because the kubelet polls for a pod's volumes, which delays
+    /// its start by 300 ms (`podAttachAndMountRetryInterval`, pkg/kubelet/volumemanager/volume_manager.go).
+    fn platform(&mut self, file: &str) -> Option<PlatformConfig> {
+        let Some(json) = self.optional("TALLY_CONFIG_JSON") else {
+            return self.file("TALLY_CONFIG", file);
+        };
+        serde_json::from_str(&json)
+            .map_err(|error| self.problems.push(format!("TALLY_CONFIG_JSON: {error}")))
+            .ok()
+    }
+
     /// Reads the platform's name, and checks that it equals the name mounted beside `platform_file`.
     ///
     /// The kubelet mounts a config map first and reads variables from it later. So a pod that starts while the map is
@@ -208,7 +219,7 @@ impl Config {
         let platform_file = reader.text("TALLY_CONFIG", PLATFORM_FILE);
         // In this order, an update of the mount between the two reads cannot hide an old configuration.
         let cluster = reader.platform_id(&platform_file);
-        let platform = reader.file("TALLY_CONFIG", &platform_file);
+        let platform = reader.platform(&platform_file);
         let node = if role.is_node() && reader.optional("TALLY_SPARE").is_none() {
             reader.node()
         } else {
@@ -310,6 +321,21 @@ mod tests {
         assert_eq!(config.stores.queue_url, None);
         assert_eq!(config.stores.ca_bundle.as_deref(), Some("/etc/authorities.pem"));
         assert_eq!(config.node, None);
+    }
+
+    #[test]
+    fn a_member_needs_no_file() {
+        let read = |json: &str| {
+            let env = environment(&[
+                ("TALLY_CONFIG_JSON", json),
+                ("TALLY_CLUSTER", NAME),
+                ("TALLY_NODE", "add-3/worker"),
+            ]);
+            Config::from_env(Role::Worker, &env)
+        };
+        assert_eq!(read(r#"{ "replicas": 7 }"#).unwrap().platform.replicas, 7);
+        let problem = read("{").unwrap_err();
+        assert!(problem.contains("TALLY_CONFIG_JSON: "), "{problem}");
     }
 
     /// With the name of a new platform and the settings of an old one, a role would write sets into the store that nobody asked for.

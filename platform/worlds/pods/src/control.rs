@@ -255,7 +255,7 @@ impl ControlPlane<'_> {
                     .run_until_cancelled_owned(cluster.keep_spares(run_functions)),
             );
         }
-        // Pods read their configuration from mounted files, so none is passed on. The store keeps every set record, so
+        // Pods get their configuration from a config map, so none is passed on. The store keeps every set record, so
         // the callback has nothing to do.
         fleet::start(&context, String::new(), |_| {});
         let router =
