@@ -54,7 +54,7 @@ impl Patience {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::PlatformConfig;
+    use tally_model::{PlatformConfig, Suite};
 
     use super::*;
 
@@ -72,5 +72,15 @@ mod tests {
         assert_eq!(after(1, 60_000), 1_000);
         assert_eq!(after(1, 5), 937);
         assert_eq!(after(21, 5), 250);
+    }
+
+    #[test]
+    fn with_rsa_quick_commits_do_not_make_the_next_burst_time_out() {
+        let mut patience = Patience::new(&Settings::of(&PlatformConfig {
+            suite: Suite::Report,
+            ..PlatformConfig::default()
+        }));
+        patience.observe(Duration::from_millis(50));
+        assert_eq!(patience.timeout(), Duration::from_secs(1));
     }
 }

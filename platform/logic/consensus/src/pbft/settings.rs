@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use tally_model::PlatformConfig;
+use tally_model::{PlatformConfig, Suite};
 
 /// Sizes and timeouts of one replica. All replicas of a set must have the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,14 +29,18 @@ impl Settings {
     /// as often adds 3 % to the cryptographic work.
     ///
     /// T is much shorter than the quorum timeout, because a view change costs only messages, whereas that timeout gets
-    /// a member replaced.
+    /// a member replaced. With RSA, eight batches in flight need more CPU time than that T. The timers would expire in a
+    /// burst before its first commit could stretch them, and a backup that leaves its view alone is then replaced as silent.
     pub fn of(config: &PlatformConfig) -> Self {
         let timeout = config.timing.quorum_timeout;
         Self {
             checkpoint_interval: 32,
             window: 64,
             max_batches_in_flight: 8,
-            base_timeout: timeout / 8,
+            base_timeout: match config.suite {
+                Suite::Report => timeout / 2,
+                Suite::Modern | Suite::Simulation => timeout / 8,
+            },
             max_timeout: timeout / 2,
         }
     }
