@@ -106,3 +106,16 @@ fn a_request_that_a_fault_catches_belongs_to_that_fault() {
     hang_the_quorum("that = 'max(latency) < 1s', when = 'before'").expect(0);
     hang_the_quorum("that = 'max(latency) < 1s', when = 'during'").expect(1);
 }
+
+#[test]
+fn the_demo_scales_up_and_fails_if_requests_wait_for_a_process() {
+    let sandbox = Sandbox::new();
+    let demo = ["run", "demo", "--target=sim"];
+    sandbox.tally(&demo).expect(0);
+    let events = std::fs::read_to_string(sandbox.path("runs/demo/latest/trials/0001/events.jsonl")).unwrap();
+    assert!(events.contains(r#""set_ready","set":"shared-2""#));
+
+    let slower = sandbox.tally(&[&demo[..], &["--set", "platform.fallback=false"]].concat());
+    let out = slower.expect(1).out;
+    assert!(out.contains("`p99(latency) < 1500ms` failed"), "{out}");
+}

@@ -16,15 +16,13 @@ use tally_output::{Exit, Output};
 use tally_platform_target::Location;
 use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
-/// An unoptimised build needs so much CPU time for a task that the catalog's load overloads two cores. This burst is smaller,
-/// and still forces a scale-up, because it hits one operation whose tasks take longer.
-const DEBUG_BUILD_OVERRIDES: [(&str, &str); 6] = [
-    ("load.0.base", "4/s"),
-    ("load.0.peak", "20/s"),
-    ("load.0.expr.ops", "[\"*\"]"),
+/// An unoptimised build needs so much CPU time for a task that the catalog's load overloads two cores. A fifth of the
+/// load on a fifth of the slots still forces a scale-up, and has the same expectations.
+const DEBUG_BUILD_OVERRIDES: [(&str, &str); 4] = [
+    ("load.0.base", "5/s"),
+    ("load.0.peak", "18/s"),
     ("load.1.rate", "1/s"),
-    ("platform.work.mean", "60ms"),
-    ("expect.2.that", "p99(latency) < 4s"),
+    ("platform.slots", "2"),
 ];
 
 /// Runs the demo experiment.
