@@ -4,7 +4,10 @@
 
 use std::time::Duration;
 
-use tally_model::{Bounds, Layer, NodeId, Outcome, PlatformConfig, Scaler, Step, Suite};
+use tally_model::{
+    Bounds, Layer, NodeId, Outcome, PlatformConfig, Scaler, SetState, Step, Suite, Work, WorkDistribution,
+    WorkKind,
+};
 use tally_simulated::{Lie, Options, Timeline, TimelineRequest, World};
 
 pub(crate) fn oracle(text: &str) -> Outcome {
@@ -149,4 +152,83 @@ pub(crate) fn restarts_around_a_lost_quorum() -> Result<(), String> {
 #[test]
 fn restarted_members_contradict_no_vote_that_they_have_forgotten() {
     assert_eq!(restarts_around_a_lost_quorum(), Ok(()));
+}
+
+/// A set loses its quorum while a scale-down waits for its last tasks. The fleet does not repair it, so they have to move.
+pub(crate) fn quorum_lost_in_a_scale_down() -> Result<(), String> {
+    let mut options = one_set();
+    let config = &mut options.config;
+    (config.scaler, config.bounds.max, config.slots) = (Scaler::Threshold, 2, 16);
+    config.timing.scale_down_after = Duration::ZERO;
+    config.timing.task_timeout = Duration::from_hours(1);
+    config.work = [Some(Work {
+        kind: WorkKind::Delay,
+        mean: Duration::from_secs(2),
+        distribution: WorkDistribution::Fixed,
+        replicas: false,
+        processor: 0,
+    }); 4];
+    let mut world = adding(options, 100, Duration::from_millis(25));
+    let draining = (0..1_000).find_map(|_| {
+        world.advance(Duration::from_millis(10));
+        let mut sets = world.sets();
+        sets.find(|set| set.state == SetState::Draining).map(|set| set.id)
+    });
+    for index in [1, 2] {
+        world
+            .kill(&format!("{}-replica-{index}-0", draining.unwrap()))
+            .unwrap();
+    }
+    world.advance(Duration::from_secs(5));
+    match world.open_requests() {
+        0 => Ok(()),
+        open => Err(format!("{open} request(s) wait for a set that cannot order")),
+    }
+}
+
+#[test]
+fn a_draining_set_that_loses_its_quorum_gives_its_tasks_back() {
+    assert_eq!(quorum_lost_in_a_scale_down(), Ok(()));
+}
+
+/// Replica 3 alone prepares a batch in view 0. The others commit another one in its place in view 1, and view 2 hears of both.
+pub(crate) fn two_batches_prepared_in_one_place() -> Result<(), String> {
+    let mut options = one_set();
+    options.config.fallback = false;
+    // No replacement may end the epoch meanwhile.
+    options.costs.pod_start = Duration::from_secs(5);
+    let mut world = adding(options, 2, Duration::from_millis(20));
+    let set = "add-1".parse().unwrap();
+    // For this long, replicas reach each other only by these links.
+    let mut connect = |links: &[(u8, u8)], millis, victim: Option<&str>| {
+        for (from, to) in (0..4).flat_map(|from| (0..4).map(move |to| (from, to))) {
+            let is_cut = !links.contains(&(from, to));
+            world.set_link_cut(NodeId::Replica(set, from), NodeId::Replica(set, to), is_cut);
+        }
+        if let Some(victim) = victim {
+            world.kill(victim).unwrap();
+        }
+        world.advance(Duration::from_millis(millis));
+    };
+    let among = |[a, b, c]: [u8; 3]| [(a, b), (b, a), (a, c), (c, a), (b, c), (c, b)];
+    connect(&[(0, 2), (0, 3), (2, 3)], 450, None);
+    connect(&among([0, 1, 2]), 600, None);
+    connect(&among([0, 1, 2]), 100, Some("add-1-replica-1-0"));
+    connect(&among([0, 2, 3]), 800, None);
+    if let Some(violation) = world.violation() {
+        return Err(violation.to_string());
+    }
+
+    let mut seen = world.take_observations().into_iter();
+    let has_third_view = seen.any(|seen| seen.step == Step::ViewEntered && seen.value >= Some(2.0));
+    assert!(
+        has_third_view && world.open_requests() == 0,
+        "the attack tests nothing"
+    );
+    Ok(())
+}
+
+#[test]
+fn a_new_view_keeps_the_batch_that_was_prepared_last() {
+    assert_eq!(two_batches_prepared_in_one_place(), Ok(()));
 }

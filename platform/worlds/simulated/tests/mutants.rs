@@ -74,6 +74,8 @@ fn by_twins(mutant: Mutant) -> Option<(String, String)> {
 /// The scripted attack on a bug, if it has one, and what goes wrong in it.
 fn by_attack(mutant: Mutant) -> Option<(String, String)> {
     let attack = match mutant {
+        Mutant::LowestView => attacks::two_batches_prepared_in_one_place,
+        Mutant::DrainLostSet => attacks::quorum_lost_in_a_scale_down,
         Mutant::UncappedTimeout => attacks::creeping_primary,
         Mutant::WorkerVotes => attacks::lying_worker_and_replica,
         Mutant::ForgottenVotes => attacks::restarts_around_a_lost_quorum,
@@ -97,7 +99,7 @@ fn assert_detected(mutant: Mutant) {
     // A stall breaks the bound on progress, which only the seeds without a liar have.
     let is_stall = matches!(
         mutant,
-        Mutant::DrainLostSet | Mutant::AnnounceOnce | Mutant::AssignOnce | Mutant::IgnoreAbstentions
+        Mutant::AnnounceOnce | Mutant::AssignOnce | Mutant::IgnoreAbstentions
     );
     let bounded_seeds = (0..SEEDS).filter(|seed| is_stall && !SwarmCase::new(*seed, protocols).has_liar());
     let found = by_attack(mutant)
