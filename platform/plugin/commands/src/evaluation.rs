@@ -4,7 +4,7 @@
 //! are done.
 //!
 //! A topic's arms are the configurations that it compares, and its venue is where they run: in the simulation, as local
-//! processes, or on a cluster. The recovery topic makes a worker return wrong results (lie). The baseline has no
+//! processes, or on a cluster. Some topics make a worker return wrong results (lie). The baseline has no
 //! replicas to mask that, so its wrong answers are expected and do not decide the exit code.
 
 mod functions;
@@ -24,14 +24,13 @@ use tally_platform_reports::{
     Evaluation, EvaluationSection, Recovery, Venue, evaluation_html, evaluation_markdown, evaluation_metrics,
 };
 use tally_platform_target::Location;
-use tally_platform_target::deploy::are_cpu_weights_off;
 
 use tally_runner::comparison::{
     ComparisonPlan, PAGE, count_finished_trials, link, resume_all, write_comparison,
 };
 use tally_runner::run::{Interrupt, Settings};
 pub(crate) use topic::Topic;
-pub(crate) use topics::{TOPICS, card};
+pub(crate) use topics::{ALL, TOPICS, card, select};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_OVERHEAD: Duration = Duration::from_secs(30);
@@ -80,15 +79,9 @@ impl Schedule {
         runs_dir: &Path,
     ) -> Result<Self, String> {
         let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(venue_of(target), trials)?));
-        // Trials with the weights must not be resumed without them.
-        let suffix = if target == Location::Kind && are_cpu_weights_off() {
-            "-unweighted"
-        } else {
-            ""
-        };
         Ok(Self {
             venue: venue_of(target),
-            root: runs_dir.join(format!("evaluation-{}{suffix}", target.name())),
+            root: runs_dir.join(format!("evaluation-{}", target.name())),
             plans: topics.iter().map(plan).collect::<Result<_, String>>()?,
         })
     }
@@ -237,6 +230,7 @@ impl Schedule {
             situation: topic.situation,
             baseline: topic.baseline,
             other_baselines: topic.other_baselines,
+            further_waits: topic.further_waits,
             method: topic.describe_method(self.venue),
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),
@@ -307,6 +301,7 @@ pub(crate) fn check_output_dir(
     let charts = topics.iter().flat_map(|topic| {
         [
             (".svg", Kind::Chart),
+            ("-arms.svg", Kind::Chart),
             ("-cost.svg", Kind::Chart),
             (".csv", Kind::Figures),
         ]

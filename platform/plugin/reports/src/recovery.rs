@@ -34,7 +34,7 @@ const FIRST_FAULT: usize = 1;
 const DEFINITIONS: [&str; 5] = [
     "The longest wait is that of the slowest request of the window; in the control, that is ordinary latency. ",
     "The pause is the longest time without any response. ",
-    "The time to quorum ends when a PBFT set can certify answers again: it has a worker, and 2f+1 replicas in a view. ",
+    "The time to quorum ends when a PBFT set can order tasks again: it has a worker, and 2f+1 replicas in a view. ",
     "Full redundancy is back when a new process takes part in place of each victim; a victim that is not replaced before the next window has no such time. ",
     "Each interval covers 95 % on its own.",
 ];
@@ -221,7 +221,7 @@ impl Recovery {
         let mut text = metric_sentence(situation, &self.windows.get(FIRST_FAULT)?.outage, baseline);
         if let Some(window) = self.lost_quorum() {
             text += &format!(
-                " When the quorum was lost, it was {} against {}, and a new set served after {}.",
+                " When the quorum was lost, it was {} against {}, and PBFT ordered again after {}.",
                 show_median(&window.outage, 1),
                 show_median(&window.outage, 0),
                 show_median(&window.time_to_quorum, 1)
@@ -243,29 +243,36 @@ impl Recovery {
         [0, 1].map(|arm| unit::count(self.windows.iter().map(|window| window.wrong[arm]).sum()))
     }
 
-    /// Its rows in the summary of an evaluation.
+    /// Its rows in the summary of an evaluation. The counts of lost and wrong answers are there if a member lied, or if any
+    /// trial had one.
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
         let waits = self
             .windows
             .iter()
             .skip(FIRST_FAULT)
             .map(|window| (window, &window.outage));
-        let repairs = self.lost_quorum().into_iter().flat_map(|window| {
-            [
-                (window, &window.time_to_quorum),
-                (window, &window.time_to_redundancy),
-            ]
-        });
+        let repair = self
+            .lost_quorum()
+            .map(|window| (window, &window.time_to_redundancy));
         let times = waits
-            .chain(repairs)
+            .chain(repair)
             .filter_map(|(window, metric)| metric_row(&format!("{title}, {}", window.name), metric));
+
+        let has_wrong = self
+            .windows
+            .iter()
+            .any(|window| window.has_liar || window.wrong != [0; 2]);
+        let counts = self.per_trial.iter().zip([self.lost != [0; 2], has_wrong]);
+        let shown = counts.filter(|(_, is_shown)| *is_shown);
         times
-            .chain(
-                self.per_trial
-                    .iter()
-                    .filter_map(|metric| metric_row(title, metric)),
-            )
+            .chain(shown.filter_map(|(metric, _)| metric_row(title, metric)))
             .collect()
+    }
+
+    /// The row of the longest wait in the window with this name.
+    pub(crate) fn wait_row(&self, title: &str, window: &str) -> Option<Vec<Text>> {
+        let compared = self.windows.iter().find(|compared| compared.name == window)?;
+        metric_row(&format!("{title}, {window}"), &compared.outage)
     }
 
     /// The times of all windows, each with the name of its window.
