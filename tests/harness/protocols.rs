@@ -271,8 +271,8 @@ fn postgres_logs_in_with_md5_over_tls_by_a_url_from_the_environment() {
         return;
     };
     let port = tally_programs::reserve_port().unwrap();
-    let certificate = "/pw'], ['sh', '-c', 'cd {{ folder }}/d && openssl req -newkey ed25519 -nodes -subj /CN=db -keyout server.key \
-        | openssl x509 -req -signkey server.key -out server.crt']]";
+    let certificate = "/pw'], ['sh', '-c', 'cd {{ folder }}/d && openssl req -x509 -newkey ed25519 -nodes -subj /CN=db \
+        -keyout server.key -out server.crt']]";
     let (program, _) = target.split_once("[target]").unwrap();
     let program = program
         .replace("/pw']]", certificate)
