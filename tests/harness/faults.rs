@@ -16,7 +16,7 @@ fn the_network_faults_of_the_manual_take_effect() {
     }
     let _turn = turn();
     let sandbox = Sandbox::new();
-    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
+    sandbox.write("orders.py", &blocks("guides/getting-started.md", "python")[0]);
     let file = sandbox.write("network.toml", &blocks("reference/network-faults.md", "toml")[0]);
     let done = sandbox.tally(&["run", "-v", &file]).expect_of_run(0);
     assert!(done.out.contains("were held up"), "{}", done.out);

@@ -39,8 +39,8 @@ fn the_lost_writes_of_the_page_are_found() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
-    let file = sandbox.write("orders.toml", &blocks("guides/http-services.md", "toml")[0]);
+    sandbox.write("orders.py", &blocks("guides/getting-started.md", "python")[0]);
+    let file = sandbox.write("orders.toml", &blocks("guides/getting-started.md", "toml")[0]);
     let done = sandbox.tally(&["run", "-v", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
     let reported = done
@@ -134,8 +134,8 @@ pub(crate) fn redis_kept_all(done: Done) {
 
 /// The server and an experiment of the manual, with changes.
 fn with_orders(sandbox: &Sandbox, experiment: &str, changes: &[(&str, &str)]) -> String {
-    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
-    let pages = ["guides/http-services.md", "guides/comparisons.md"];
+    sandbox.write("orders.py", &blocks("guides/getting-started.md", "python")[0]);
+    let pages = ["guides/getting-started.md", "guides/comparisons.md"];
     let mut all = pages.into_iter().flat_map(|page| blocks(page, "toml"));
     let named = format!("name = \"{experiment}\"");
     let text = all.find(|text| text.contains(&named)).unwrap();
