@@ -101,7 +101,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 fn glossary_entry(what: &str) -> Option<Meaning> {
     /// The glossary with its links reduced to their text: `[arm](arms.md)` becomes `arm`.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
-        let mut parts = include_str!("../../../docs/reference/glossary.md").split("](");
+        let mut parts = include_str!("../../../docs/concepts.md").split("](");
         let first = parts.next();
         let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
         first.into_iter().chain(rest).collect::<String>().replace('[', "")
@@ -109,7 +109,8 @@ fn glossary_entry(what: &str) -> Option<Meaning> {
     let rows = TEXT
         .lines()
         .filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")?.split_once(" | "));
-    // A row is `| name, synonym | explanation |`. The first row is the table's header.
+    // A row is `| name, synonym | explanation |`. The first row is the first table's header; the second
+    // table's is written without spaces, so that it is no row.
     let (name, help) = rows
         .skip(1)
         .find(|(names, _)| names.split(", ").any(|name| name.eq_ignore_ascii_case(what)))?;
