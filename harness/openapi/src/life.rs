@@ -1,4 +1,8 @@
 //! The life of an item: the steps that create, read, update and delete it, and where its key and its mark are.
+//!
+//! The key comes from the creation's link, from a field named like the path's parameter, or from the `Location`.
+//! The mark is a text field of the creation that takes 12 letters, and that the read returns. An object that takes any
+//! field gets `tally_mark`; without a field, a name in the path serves.
 
 use tally_secrets::is_credential_field;
 

@@ -2,6 +2,9 @@
 //!
 //! An example's id or name may belong to an item that exists, which the service might then overwrite. So names are
 //! generated, and ids are those of items that the iteration created, or come from the user.
+//!
+//! A body has the required fields and those of its example. A value is a valid example or default, or is generated from
+//! the format, the limits and the pattern.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,6 @@
 //! Turns the requests of a browser's recording into the steps of a scenario.
+//!
+//! The warm-up of such a scenario lasts as long as all its think times, so that every step is measured.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
