@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the topics of docs/benchmarks.md and writes their tables into its pages:
+# Measures the topics of docs/benchmarks and writes their tables into its pages:
 #
 #   docs/benchmarks.sh            every topic not yet measured at this commit, so it resumes after an interruption
 #   docs/benchmarks.sh TOPIC...   these topics, even if already measured

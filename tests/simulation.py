@@ -3,6 +3,9 @@
 
   tests/simulation.py local TALLY    with local processes; also times the simulation
   tests/simulation.py kind TALLY     with the trials on kind whose figures are in reports/results; needs no cluster
+
+The 2 s that simulated pods of `surge` and `quorum` take longer to start are a constant, which overestimates the start
+of one pod and underestimates that of five. Without it, the p99 ratio of `quorum: pbft` is about half as large.
 """
 
 import csv

@@ -3,6 +3,10 @@
 
 With a second binary, the two run in turn, and the script names what lost more than 5 % and then exits with 1.
 Needs nginx, redis-server and curl. A new feature is a line in `features`.
+
+A feature that seems to have lost first gets six further rounds, and all its rounds count. With --quick the loads are
+shorter, so the start of the process is a larger part of each figure. `--dry-run` grows with the plan because it hashes
+the time of every request, and each scenario has its own threads and histograms.
 """
 
 import argparse

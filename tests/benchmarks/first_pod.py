@@ -3,6 +3,9 @@
 
 The load is the one that tunes `surge`, on four warm pods. `kalman` may add eight pods, or only two. In virtual time a custom
 autoscaler also adds all eight, but a few at a time, which shows what that costs; a cluster cannot run one.
+
+Starting pods share the CPUs, so on a small machine the first is ready hardly sooner than the last. The kubelet also
+looks for started containers only every second. The platform's limit of six lets a PBFT group of five start at once.
 """
 
 import json

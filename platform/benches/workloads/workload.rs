@@ -15,6 +15,9 @@ const EXPRESSION: &str = "((3+5)*(4/2))";
 const TRIAL_OVERHEAD: Duration = Duration::from_secs(2);
 
 /// What the main metric of a workload is held to: at least this for throughput, at most this for latency.
+///
+/// No limit changes the exit code. The regression limits are about 30 % above the figures of 3864a1a on the machine of
+/// the published benchmarks; on another machine, compare with `--baseline`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Limit {
     /// A multiple of another workload's figure in the same run, which was chosen as an aim.

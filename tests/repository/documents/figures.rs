@@ -72,7 +72,7 @@ fn every_table_of_the_benchmarks_is_generated_and_names_its_commit() {
 
 #[test]
 fn a_stale_figure_is_found() {
-    let readme = "<!-- figures -->\n- 1,839/s and 40 ms at p99 ([more](docs/benchmarks.md#the-load)).\n- 7\n<!-- /figures -->";
+    let readme = "<!-- figures -->\n- 1,839/s and 40 ms at p99 ([more](docs/benchmarks/load.md#the-load)).\n- 7\n<!-- /figures -->";
     let page = "# B\n\n## The load\n\n| 1839 | 41 ms | 7 |\n\n## Other\n\n40 ms";
     assert_eq!(unfounded(readme, page), ["40", "7"]);
 }
