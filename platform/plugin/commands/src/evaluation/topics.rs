@@ -3,6 +3,14 @@
 //! Each topic is an experiment with several arms, the configurations being compared. An arm is a label and a list of
 //! (key, value) overrides, as for `--set`. KPA is Knative's autoscaler, and `kalman` and `threshold` are the platform's
 //! own policies.
+//!
+//! Tuning covers the arms' bounds, number of pools, targets and scale-down delays, how many pods the HPA of a burst may
+//! add at once, and whether the shared Deployment of `functions` has an HPA. Its loads have about as much work as those
+//! of the topics, but other rates, durations and seeds. `surge` fixes the bounds, and holds `kalman` to one pool,
+//! because with four it adds pods before the burst. In `scaling`, `idle` and `trace` all arms share one `max`, and the
+//! HPAs have the default limit on scaling up.
+//!
+//! The faults of a topic share one platform, because starting one takes longer than several of their windows.
 
 pub(crate) mod card;
 mod checked;
@@ -32,6 +40,10 @@ const HPA_MODEL: (&str, &str) = (SCALER, "hpa");
 const SHARED_POOL: (&str, &str) = (POOLS, "shared");
 const PER_FUNCTION: (&str, &str) = (POOLS, "per-function");
 const QUICK_SYNC: (&str, &str) = ("platform.hpa.period", "1s");
+// With these, the HPA of `trace` missed the latency objective least on the catalog's `burst`. To compare targets:
+//   tally sim burst --policies hpa --seeds 6 --set platform.protocol=none --set platform.cpus=2
+//     --set phases.measure=150s --set load.spike.for=1m --set platform.hpa.down_window=30s
+//     --sweep platform.hpa.target=1,2,4,16,32,64
 const TUNED_TARGET: (&str, &str) = (HPA_TARGET, "16");
 const TUNED_WINDOW: (&str, &str) = (DOWN_WINDOW, "60s");
 /// Scales up as soon as a task waits.
