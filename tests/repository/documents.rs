@@ -175,20 +175,16 @@ fn what_pages_point_at_exists() {
     );
 }
 
-/// The index links to every page of the manual. Design decisions have an index of their own.
+/// The index links to every page of the manual.
 #[test]
 fn every_page_is_in_an_index() {
+    let index = read("docs/README.md");
     for page in files("docs/") {
-        let directory = ["docs/internals/decisions/", "docs/"]
-            .into_iter()
-            .find(|directory| page.starts_with(directory))
-            .unwrap();
-        let name = &page[directory.len()..];
+        let name = &page["docs/".len()..];
         if has_extension(name, "md") && name != "README.md" {
-            let index = read(&format!("{directory}README.md"));
             assert!(
                 links(&index).any(|link| link == name),
-                "{directory}README.md lacks {name}"
+                "docs/README.md lacks {name}"
             );
         }
     }

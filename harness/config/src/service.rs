@@ -62,6 +62,7 @@ pub const NEEDS_TARGET: &str = "it only applies to your own service: add `[targe
 pub const COPIES: &str = "files";
 
 /// The service under test.
+// Each kind of target is an optional field, not a variant of an enum, because stored runs have that form.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.

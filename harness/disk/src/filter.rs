@@ -1,4 +1,6 @@
 //! The seccomp filter that holds a few calls of a program until the disk has noted them (seccomp_unotify(2)).
+//!
+//! FUSE passes on `syncfs` only to privileged mounts, and never the range of a sync.
 
 use std::io;
 use std::os::fd::OwnedFd;

@@ -1,4 +1,8 @@
 //! Sets up a new namespace so that its packets to other nodes arrive at the switch, including those to a loopback address.
+//!
+//! So a file that uses `127.0.0.1` runs the same with and without namespaces. No address is translated, because servers
+//! trust and advertise those of their peers. Only root could attach the host's network, so the load enters through the
+//! TCP proxy instead.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};

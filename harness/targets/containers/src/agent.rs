@@ -2,6 +2,9 @@
 //!
 //! Tally speaks HTTP/2 with it over its standard streams, so it opens no port. When those close or fall silent, it ends its faults
 //! and exits.
+//!
+//! It is privileged. `NET_ADMIN` in the user's pod would need the same Pod Security level, and an ephemeral container
+//! would stay listed in that pod for good.
 
 mod client;
 mod holder;

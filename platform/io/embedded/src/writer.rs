@@ -1,4 +1,7 @@
 //! The writer thread. It commits all pending work in one transaction, then notifies the callers.
+//!
+//! Writes that nobody waits for are deferred, to share a commit with one that somebody does. So are deletes and
+//! delivery counts: losing them causes a redelivery, which at-least-once delivery allows.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -3,6 +3,8 @@
 //! The image is a custom section of the interpreter's module. So it is part of the function's version, and is stored, fetched and
 //! checked like any other module. The section has the unpacked size, and then a Zstandard frame. That holds the files after their
 //! length, and then the memory up to its last byte that is not zero.
+//!
+//! Wizer takes such snapshots too, but would link wasmtime into the binary.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! The resource limits of one call of a WebAssembly function (the guest). Fuel is the engine's deterministic measure of work.
+//!
+//! Fuel does not bound time: a cache miss or a branch with many values costs one unit. So a member also stops a call by
+//! its CPU time, and then does not vote.
 
 use std::time::Duration;
 

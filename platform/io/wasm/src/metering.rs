@@ -6,6 +6,8 @@
 //!
 //! Entering a wrapper costs one unit. In return, each holds an instruction that [`operator_costs`] makes free. So no call
 //! needs more fuel than it would without wrappers at one unit per instruction.
+//!
+//! `wasm-instrument` would add a function call to every block, and a second meter beside the one that pauses a call.
 
 use wasmi::OperatorCost;
 use wasmparser::{

@@ -28,7 +28,7 @@ const MAX_CACHED_KEYS: usize = 256;
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     login: Login,
-    /// The salted password, by salt and iteration count.
+    /// The salted password, by salt and iteration count. It is cached so that a new connection delays no request.
     keys: Mutex<BTreeMap<(Vec<u8>, NonZeroU32), hmac::Key>>,
 }
 
