@@ -6,6 +6,9 @@
 //! *class*, which the row refers to by index. A request is *due* when the schedule says to send it, and its *arrival*
 //! is when its successful response is complete. A fault's *impact window* has the due times of the requests that the
 //! fault can have harmed.
+//!
+//! That includes requests in flight when the fault hit. One that was due more than a second earlier counts only if it
+//! is an open stream, or lost its connection during the fault.
 
 mod checks;
 mod classes;

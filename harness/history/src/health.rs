@@ -1,6 +1,6 @@
 //! The one rule for outage and recovery: a pure function of a trial's requests, its faults and the promises of its file.
 //!
-//! `docs/reference/recovery.md` states the rule, and `harness/runner/src/run/verdicts/laws.rs` its laws.
+//! `docs/reference/recovery.md` has the promise to users, and `harness/runner/src/run/verdicts/laws.rs` the laws.
 //!
 //! A *lane* is a set of requests that is judged on its own: a whole load, one of its steps, or its requests to one
 //! node. Its history is divided into *periods* that do not overlap, so an outage is observed only once. `detect` finds

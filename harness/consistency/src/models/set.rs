@@ -1,4 +1,7 @@
 //! Sets that only grow. The check takes time linear in the size of the reads.
+//!
+//! An element that was read but never acknowledged is lost only if no final read has it. A final read that lacks
+//! elements may be only a page. So if no read was longer, further elements are added, and the read has to grow.
 
 use std::collections::BTreeMap;
 

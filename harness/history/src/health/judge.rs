@@ -1,6 +1,22 @@
 //! Gives each outage its deadline, judges it and describes it.
 //!
 //! To pass, an outage must end in time whichever suspect caused it. To fail, it must be late whichever did.
+//!
+//! Its clock starts when the first suspect ends. It stops during a second fault only if the outage ends at most 2 s
+//! before that fault or later, and one of these holds:
+//!
+//! - The fault kills, stops or pauses the victim of the first, or all processes that the requests go to.
+//! - It begins while requests succeed again, and they fail again with it.
+//!
+//! The fault of a delayed outage may be harmless, so that clock starts with the outage itself, or at the end of an
+//! earlier fault whose deadline is still open.
+//!
+//! An outage that is late by its clock fails only if it also outlasts the deadline of each suspect, and of each fault
+//! that began before that had passed. Nor may it have waited for a cleared fault: it is inconclusive if it ends within
+//! 2 s after a cleared slowdown, or between 2 s before the end of another cleared fault and that one's deadline.
+//!
+//! For example, a server is ready at 5 s after a kill, and returns 503 until 19 s. That fails, also under a delay from
+//! 2 s to 30 s. If the delay begins with the kill, nothing shows that it is harmless, and the run is inconclusive.
 
 use std::cmp::Reverse;
 use std::time::Duration;

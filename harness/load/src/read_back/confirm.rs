@@ -3,6 +3,12 @@
 //! A miss is *unproven* if the check itself may be the cause: it was never seen to pass after such steps, it reads only a
 //! page, or it has stopped working. So is that of a write which may have been refused. Such writes are read again after all others.
 //! If those leave the question open, Tally first rehearses once more. A miss that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
+//!
+//! The second rehearsal is needed if the read-back found nothing at all, no longer finds what it had found, found a
+//! deleted item or another item under an assigned id, or missed an item in a listing at its greatest length. The miss
+//! stays unproven if the new item behaves differently, takes the id of an old one that is known only by the marks in
+//! its reply, or does not make the listing longer. In HTML or XML it must also appear, and push no other item out.
+//! Otherwise the read is broken or a page, or the writes replace each other.
 
 use std::cell::Cell;
 

@@ -4,6 +4,11 @@
 //! For example, an iteration creates an order, updates it, and sends a delete that times out. The creation made the order
 //! appear, and the update made its title match. If the order is missing, the delete explains both. If it has its first title,
 //! nothing explains that, and the update is lost.
+//!
+//! For a step that no rehearsal has taken, a miss counts once the check has held for another item that went through
+//! the same requests, provided that the step has `effect = "write"` or sets a value that the check compares. A hit
+//! counts unless the write before it makes the same claim, or the item is still shown after a delete. Any other such
+//! step without an `effect` promises nothing.
 
 use std::cell::OnceCell;
 

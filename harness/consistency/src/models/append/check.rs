@@ -2,6 +2,9 @@
 //!
 //! Each element is appended once, so a read of a list reveals the order of its versions. That gives Adya's dependencies between
 //! transactions, and each isolation level forbids certain cycles of them.
+//!
+//! Cycles that share transactions count once, and the shortest of the most severe kind is shown. Among thousands of
+//! entangled transactions, it is the shortest that a bounded search finds.
 
 use super::graph::{Edge, Graph, Kind, Rule};
 use super::versions;
