@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use super::program::{Done, Sandbox, service_turn, skip};
 
-const GUIDE: &str = include_str!("../../docs/guides/signed-requests.md");
+const GUIDE: &str = include_str!("../../docs/guides/logins.md");
 const VERIFIER: &str = include_str!("../support/verifier.py");
 const KEY: &str = "right-key-5f1c9a7e3b2d4c6f8a0e1d3c";
 
@@ -47,7 +47,7 @@ fn run(sandbox: &Sandbox, key: &str, flags: &[&str]) -> (Done, BTreeSet<String>)
     let mut lines = BufReader::new(verifier.0.stdout.take().unwrap()).lines();
     let port = lines.next().unwrap().unwrap();
 
-    let experiment = GUIDE.split("```").nth(1).unwrap().strip_prefix("toml").unwrap();
+    let experiment = GUIDE.split("```").nth(3).unwrap().strip_prefix("toml").unwrap();
     let experiment = experiment
         .replace(":8080", &format!(":{port}"))
         .replace("\"10s\"", "\"1s\"");

@@ -2,6 +2,9 @@
 //!
 //! Web frameworks use the same statuses to confirm a form and to turn a user away, and the page at which they do so may
 //! have any name. Only the experiment can say which page is the right one.
+//!
+//! A check accepts a redirect if it reads the destination or the body. In a load without a login, a capture or a check
+//! that names the redirect's status is enough too.
 
 use tally_clients::Response;
 use tally_history::{Cause, Completion, Outcome, REDIRECTED};

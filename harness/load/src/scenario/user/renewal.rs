@@ -2,6 +2,9 @@
 //!
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
+//!
+//! Once a stated lifetime is over, a 400 or a 404 is a denial too. A denial of the repetition is always an error.
+//! Parallel requests that were denied are repeated one by one.
 
 use std::time::Duration;
 
