@@ -1,4 +1,7 @@
 //! Finds the highest rate at which an experiment's expectations hold. Each attempt is an ordinary, stored run.
+//!
+//! A run that fails at its start and then gets better has met a cold service. The search then doubles the warm-up, adds
+//! half of the measure phase, and tries the rates that failed again.
 
 mod bottleneck;
 mod judge;

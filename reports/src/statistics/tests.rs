@@ -150,7 +150,8 @@ fn a_planted_slow_down_is_found() {
     assert!((0..50).filter(|_| found(0.2)).count() > 40);
 }
 
-/// The limit that docs/reference/statistics.md states. Both arms have the median 0, and all 16 patterns of signs are equally likely.
+/// The limit that docs/guides/comparisons.md states. Both arms have the median 0,
+/// and all 16 patterns of signs are equally likely.
 #[test]
 fn an_unpaired_interval_covers_less_if_the_arms_differ_in_spread() {
     let narrow: Vec<f64> = (-10..=10).map(f64::from).collect();

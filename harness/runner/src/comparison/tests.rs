@@ -111,7 +111,15 @@ fn text(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
 }
 
 /// With equal arms on a busy machine, at most 1 comparison in 20 calls an arm better or worse, and at most 1 in 40 calls it
-/// worse; twice as many with only six trials. `docs/reference/statistics.md` promises this.
+/// worse; twice as many with only six trials.
+///
+/// Of 4,000 comparisons of two metrics, these shares called an arm worse, and better or worse
+/// (`docs/guides/comparisons.md` quotes some):
+///
+/// - two arms, 6 trials: 1.7 % and 3.4 %
+/// - two arms, 10 trials: 1.1 % and 1.8 %
+/// - three arms, 10 trials: 1.6 % and 3.2 %
+/// - three arms, 20 trials: 1.4 % and 3.3 %
 #[test]
 #[ignore = "long: run with --ignored"]
 fn equal_arms_are_rarely_called_better_or_worse() {
@@ -180,7 +188,7 @@ fn a_gate_on_a_busy_machine_decides_rightly_in_a_dozen_pairs() {
     assert!(slower.1 >= 0.9 && slower.0 == 0.0 && slower.2 <= 12);
 }
 
-/// `docs/reference/statistics.md` has these rates.
+/// `docs/guides/comparisons.md` has these rates.
 #[test]
 #[ignore = "long: run with --ignored"]
 fn further_gates_keep_their_error_rates_although_they_look_after_every_pair() {
