@@ -31,7 +31,7 @@ fn experiment(sandbox: &Sandbox, lossy: &str) -> String {
 environment = {{ ORDERS_PORT = "{{{{ port }}}}", ORDERS_FILE = "{{{{ folder }}}}/orders", ORDERS_LOSSY = "{lossy}" }}"#,
         program.display()
     );
-    let mut text = service::blocks("guides/grpc-services.md", "toml").remove(0);
+    let mut text = service::blocks("guides/grpc-and-streams.md", "toml").remove(0);
     let own = text
         .lines()
         .find(|line| line.starts_with("command = "))
