@@ -1,4 +1,8 @@
 //! Counts the requests that were in flight while a node shut down, and those that it dropped.
+//!
+//! A request is in flight if it was open at any time between the signal and the exit, unless its connection was
+//! refused. So one that was sent after the signal counts too: a server that stops accepting but keeps its socket open,
+//! as gunicorn does, resets the connections in its listen backlog when it exits.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
