@@ -7,7 +7,7 @@ use crate::script::write_script;
 
 /// The program in the manual.
 fn of_the_manual() -> String {
-    let page = include_str!("../../docs/guides/custom-autoscaler.md");
+    let page = include_str!("../../docs/guides/autoscalers.md");
     let (_, rest) = page.split_once("```python\n").unwrap();
     rest.split_once("```").unwrap().0.to_owned()
 }

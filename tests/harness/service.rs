@@ -305,10 +305,7 @@ check = [{ name = "same", that = "body == id" }]
 #[test]
 fn arms_of_a_workload_are_validated() {
     let sandbox = Sandbox::new();
-    let head = format!(
-        "trials = 6\n{}",
-        blocks("guides/kubernetes-workloads.md", "toml")[0]
-    );
+    let head = format!("trials = 6\n{}", blocks("guides/kubernetes.md", "toml")[0]);
     sandbox.write("secret.yaml", "kind: Secret");
     for (arm, code, reported) in [
         ("manifest = 'none.yaml'", 2, "none.yaml"),

@@ -96,7 +96,7 @@ fn print(permissions: &[Permission], next_command: &str, output: &Output) -> Exi
         .iter()
         .any(|permission| !permission.allowed && !permission.optional)
     {
-        output.note("ask for them to be granted: docs/guides/kubernetes-workloads.md has a Role to apply");
+        output.note("ask for them to be granted: docs/guides/kubernetes.md has a Role to apply");
         return Exit::Environment;
     }
     output.note(&format!("next: {next_command}"));

@@ -158,7 +158,7 @@ impl Measurements for PlatformMeasurements {
         if !has_custom_autoscaler {
             return Vec::new();
         }
-        let remedy = "the previous decision stayed in effect; docs/guides/custom-autoscaler.md describes the expected output";
+        let remedy = "the previous decision stayed in effect; docs/guides/autoscalers.md describes the expected output";
         let warning = |reason| {
             (
                 format!("your autoscaler did not decide: {reason}"),
