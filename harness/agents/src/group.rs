@@ -2,6 +2,9 @@
 //!
 //! The group starts them together and collects their results. An agent is *lost* if its results are incomplete or
 //! unreliable, for example because it exited early.
+//!
+//! The writes that a lost agent reported are still read back. What its missing reports could explain is not judged:
+//! timings, numbers of requests, and items whose iteration had not ended.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};

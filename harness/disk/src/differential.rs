@@ -1,6 +1,15 @@
 //! Runs generated programs on Tally's disk and on real file systems, and compares what a crash leaves.
 //!
 //! `TALLY_TEST_SEEDS=0..10000 cargo test -p tally-disk --lib laws`, as root, runs more of them.
+//!
+//! A program has three to ten calls on up to four names in two directories. It never calls `sync`, which would reach
+//! every disk of the machine, and `sync_file_range` stands for the kernel's own write-back. A copy of the mounted
+//! loop device holds what a power loss would leave, and the test makes the choices of Tally's power loss in every way
+//! until it finds that state.
+//!
+//! A copy has every write that the device has completed. A real disk can also lose or reorder those since its last
+//! flush, and tear a page: Tally leaves such states, but does not attribute them to ext4. A witness stands for a
+//! class of states, and does not say how likely they are.
 
 mod bench;
 mod generator;

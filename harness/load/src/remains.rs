@@ -2,6 +2,9 @@
 //!
 //! This is the negative control of a power loss: data that outlasts the loss of the whole folder was never at risk. The
 //! reads are the ordinary ones, but their results stay out of the trial's history.
+//!
+//! A queue gets one element beforehand. A lock is taken beforehand, and counts as still there if another client is
+//! declined or times out. `setup` is not repeated, unless another victim waits for it.
 
 use std::time::Duration;
 

@@ -3,6 +3,11 @@
 //! Each program instance has a supervisor process, which injects a fault and also ends it on time. This module picks
 //! the *victims*, instructs their supervisors, and watches each victim's [`View`], which counts the events that its
 //! supervisor has reported. For example, a kill has happened once `kills` is higher than before the fault.
+//!
+//! Two faults can choose one victim. A second pause lasts until the later end, and any other second fault of the same
+//! kind is not injected. A kill ends a pause. A stop of a paused process takes effect when the pause ends, and its
+//! grace period counts from then. If another fault pauses or kills a victim that is not ready yet, its time to become
+//! ready counts from the end of that fault.
 
 mod power;
 mod stop;

@@ -1,4 +1,9 @@
 //! Measures how much CPU time other processes and the hypervisor take from a trial (proc_stat(5)).
+//!
+//! CPU time that neither Tally nor its programs used belongs to other processes. That of a service which Tally did
+//! not start cannot be told from theirs, so only steal time excuses such a service. A program that is still not ready
+//! after the load is excused if the last wait for it was disturbed, and one of its threads waited for a CPU for over
+//! half of it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
