@@ -1,7 +1,11 @@
 //! `kalman`: estimates rate, trend and service time of a layer, and wants the fewest sets whose slots can do that
 //! work by the time sets started now are ready.
 //!
-//! Designed for Tally after the idea of DC2 (Gandhi et al., ICAC 2014); see `docs/platform/kalman.md`.
+//! Designed for Tally after the idea of DC2 (Gandhi et al., ICAC 2014). `filter.rs` estimates the rate and its trend,
+//! `service.rs` the service time, and `surge.rs` notices jumps between two reports. The policy looks ahead by a set's
+//! start-up time plus two intervals. It extrapolates only the part of the trend beyond one standard deviation, and caps
+//! the rate at four times the last minute's peak. `demand.rs` then sizes the layer by the queueing model of
+//! `station.rs`.
 //!
 //! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. A *slot* is the
 //! capacity to run one task at a time. A *surge* is a sudden jump of the arrival rate.

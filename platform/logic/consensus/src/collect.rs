@@ -3,6 +3,16 @@
 //! It is not PBFT: followers do not talk to each other, and there are no views. It is safe because 2f+1 members sign (job, outcome)
 //! and worker and scheduler verify those signatures. A faulty leader can withhold an answer or accuse others, but not forge an answer;
 //! the control plane replaces it in a new epoch.
+//!
+//! Without faults, a request costs the following, whatever `count_leader_vote` says. In each epoch the leader also
+//! signs one health report, which the worker verifies.
+//!
+//! | who | signs | verifies | sends |
+//! |---|---|---|---|
+//! | worker | 1 | 2f+1 | 1 |
+//! | leader | 2 | 1 + (n-1) | (n-1) + 1 |
+//! | each of n-1 followers | 1 | 2 | 1 |
+//! | all | n+2 | 3n+2f-1 | 2n |
 
 use std::time::Duration;
 

@@ -17,15 +17,28 @@
 //!
 //! # What a request costs
 //!
-//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. docs/platform/consensus.md counts their
-//! signatures, MACs and messages.
+//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. Every signature covers all
+//! jobs of its request. A member needs 2f PREPAREs, its own included, and 2f COMMITs from others, and verifies none
+//! beyond those. Without faults, one request in a batch of its own costs:
+//!
+//! | who | signs | verifies | makes MACs | checks MACs | sends |
+//! |---|---|---|---|---|---|
+//! | worker | 1 | f+1 | 0 | 0 | 1 |
+//! | primary | 2 | 1 + 2f | n-1 | 2f | 2(n-1) + 1 |
+//! | each of n-1 backups | 2 | 2 + (2f-1) | n-1 | 2f | 2(n-1) + 1 |
+//! | all | 2n+1 | n(2f+1)+f+1 | n(n-1) | 2fn | 2n(n-1)+n+1 |
+//!
+//! Each further request in the batch adds n+1 signatures, n+f+1 verifications and n+1 messages. A checkpoint, after
+//! every 32 batches, costs n signatures, 2fn verifications and n(n-1) messages. A change of members costs one empty
+//! batch and two checkpoints, under the old keys and the new. With n = 4, the MACs save 4 signatures and 8
+//! verifications.
 //!
 //! # Epochs
 //!
 //! Members order their own replacement: a set record with a higher epoch is a proposal, and the batch that executes it is the
 //! last one of its epoch. The change takes effect when the checkpoint there is stable; messages of the last epoch are refused
 //! from then on. `reconfiguration.rs` has the steps. At most f members are replaced at once. A set that lost more cannot order
-//! anything; the fleet replaces it as a whole.
+//! anything; the fleet replaces the lost members, and all begin the next epoch with an empty state.
 //!
 //! # Bounds
 //!

@@ -4,6 +4,35 @@
 //! *members*, that compute tasks together: usually one worker, and replicas that certify its results. A *layer* is a
 //! pool of sets that take the same kind of task. "The report" is the design that the platform implements
 //! (docs/report-map.md).
+//!
+//! # Shared state
+//!
+//! Roles share state only through these queues and keys, so they run alike in one process or in a pod each. A request
+//! costs two messages and two writes to the store, however many tasks it has.
+//!
+//! | queue or key | written by | read by |
+//! |---|---|---|
+//! | queue `inbound` | gateway | scheduler |
+//! | queues `layer-*` | scheduler, with `dispatch = "report"`: ready tasks | scheduler, autoscaler |
+//! | queue `outbound` | scheduler: answers | gateway |
+//! | queue `faults` | admin; workers, through the scheduler | scheduler |
+//! | queue `dead` | the queues, after too many deliveries | scheduler |
+//! | `request/<id>` | gateway, before the 202 | gateway |
+//! | `answer/<id>` | gateway, only if absent | gateway |
+//! | `gateway/id-secret` | the first gateway: what the ids of idempotency keys depend on | gateway |
+//! | `hearing/<id>` | scheduler: a request that may crash it is being run alone | scheduler |
+//! | `sets/<set>` | fleet | scheduler, admin, members |
+//! | `load/scheduler` | scheduler: arrivals and service times | autoscaler, admin |
+//! | `scale/<layer>` | autoscaler: the desired number of sets | fleet |
+//! | `repair/<node>` | scheduler: a member to replace | fleet |
+//! | `unready/member` | admin: a worker or leader that seems to hang | fleet, scheduler |
+//! | `leader/<set>` | scheduler: the primary that f+1 replicas report | fleet |
+//! | `drained/<set>` | scheduler: the set has no tasks left | fleet |
+//! | `fleet/next/<layer>`, `fleet/places/<set>` | fleet: the next set number; incarnations | fleet |
+//! | `fleet/lock/<set>` | fleet, with `leader_lock` | fleet |
+//! | `layers/scheduler` | scheduler, on a cluster: depths and arrivals | autoscaler, gateway, metrics adapter |
+//! | `lost/<node>` | scheduler, on a cluster: a broken connection | admin |
+//! | `history/<n>` | fleet, on a cluster: every version of each set's record | gateway |
 
 /// Commands to the ports, and their answers.
 pub mod port;

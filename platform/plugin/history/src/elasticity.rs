@@ -3,7 +3,10 @@
 //! Formulas after the SPEC Research Group's elasticity metrics (Herbst et al., "Ready for Rain? A View from SPEC Research on the
 //! Future of Cloud Metrics", SPEC-RG-2016-01, arXiv 1604.03470), under-provisioning and over-provisioning apart; V and K are
 //! the pair of DC2: V is the percentage of windows that violate the response time objective, K the cost in replica-seconds.
-//! `docs/platform/scaling-policies.md` has them in words.
+//! `docs/platform/scaling.md` has them in words.
+//!
+//! With supply s and demand d over a time T, accuracy is 100 / T times the integral of max(d - s, 0) / d for
+//! under-provisioning, and of max(s - d, 0) / d for over-provisioning.
 
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! The control plane as a process: gateway, scheduler, cluster service, admin and autoscaler over the embedded store.
 //!
-//! The five roles share no state but queues and metadata keys (see docs/platform/overview.md); here they share a process as well.
+//! The five roles share no state but queues and metadata keys (`tally_roles` lists them); here they share a process as well.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! The settings of a pod: environment variables, and the platform's configuration in one of them or in a mounted file.
+//!
+//! Workers and replicas get theirs in `TALLY_CONFIG_JSON`, because the kubelet polls for volumes before it starts a
+//! pod. A pod that starts while the file is being rewritten may see parts of both versions; it detects this and exits.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,6 +1,9 @@
 //! All processes on one host: threads with work compete for its CPUs.
 //!
 //! Only in a world with [`Costs::host`](crate::Costs::host); everywhere else state machines take no time.
+//!
+//! The model follows a cluster: at most six pods start at once, workers have a tenth of the CPU weight of other roles,
+//! and start-ups outweigh both.
 
 use std::time::Duration;
 

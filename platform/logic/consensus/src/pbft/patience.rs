@@ -2,6 +2,10 @@
 //!
 //! With a fixed timeout an overloaded set changes its view, signs its open batches again, and so times out again. The cap
 //! is against a faulty primary, which could otherwise slow down step by step and never be replaced.
+//!
+//! A backup that waits for a request leaves the view after the timeout. After half of it, the worker sends its request
+//! to all replicas, and a replica that lacks something asks the others. In the suite `report` the timeout stays at its
+//! cap, because the first commits of a burst take longer than the lower bound.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! Publishes which member is unready. As with Kubernetes' readiness probes, that only diverts work and is undone by the next
 //! response, so it needs far less evidence than a replacement.
+//!
+//! The fleet diverts the tasks of one set at a time, and never those of the last ready set of an operation.
 
 use tally_model::Precondition;
 

@@ -2,6 +2,8 @@
 //!
 //! The bound adds up the steps that a recovery needs. `task_timeout` and `drain_timeout` are not among them, so work that
 //! waits for one of these violates it. Cases with a liar are exempt: a lie never ends, and may be noticed only by a timeout.
+//!
+//! Half of the other cases set those two timeouts to an hour, so that neither can hide a stall.
 
 use std::time::Duration;
 
