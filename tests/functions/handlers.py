@@ -73,7 +73,9 @@ class InNewDirectory(unittest.TestCase):
 
 class Guide(InNewDirectory):
     def test_its_commands_work_as_printed(self):
-        blocks = re.findall(r"^```(\w+)\n(.*?)^```", (ROOT / "docs/platform/javascript-and-python.md").read_text(), re.DOTALL | re.MULTILINE)
+        page = (ROOT / "docs/platform/functions.md").read_text()
+        section = page.split("\n## JavaScript and Python\n")[1].split("\n## ")[0]
+        blocks = re.findall(r"^```(\w+)\n(.*?)^```", section, re.DOTALL | re.MULTILINE)
         for language, text in blocks:
             if language != "sh":
                 write(text.split()[1], text)
