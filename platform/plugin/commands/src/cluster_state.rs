@@ -10,7 +10,10 @@ use tally_local::StateFile;
 use tally_model::PublicKeys;
 use tally_platform_target::gateway::Client;
 
+/// Of one request, which may go to a pod that no longer exists.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the saved address may fail to respond before its platform counts as gone.
+const GONE_AFTER: Duration = Duration::from_secs(15);
 
 /// The file `cluster.json` in the state directory. Only its owner can read it.
 #[derive(Serialize, Deserialize)]
@@ -49,7 +52,9 @@ impl ClusterState {
     /// The saved platform, if it is still the one that responds at its address.
     pub(crate) fn load_if_running() -> Option<Self> {
         let state = Self::read()?;
-        let reply = Client::new(state.http, TIMEOUT).get("/v1/keys").ok()?;
+        let reply = Client::new(state.http, TIMEOUT)
+            .get_retrying("/v1/keys", GONE_AFTER)
+            .ok()?;
         let keys: PublicKeys = serde_json::from_slice(&reply.body).ok()?;
         (keys.cluster == state.cluster).then_some(state)
     }

@@ -191,13 +191,18 @@ fn stop(target: &ClusterTarget, is_dry_run: bool, output: &Output) -> Exit {
         output.document(&json!({ "would_remove": [] }));
         return Exit::Pass;
     }
-    if let Err(problem) = deploy::stop_and_keep_data(target) {
+    if let Err(problem) = deploy::stop_and_keep_data(target).and_then(|()| forget_platform(target)) {
         return report_error(&problem, Exit::Cleanup, output);
     }
     output.line("stopped");
     output.note("its stores stay with its functions and answers; --delete-data removes them");
     output.document(&json!({ "stopped": true }));
     Exit::Pass
+}
+
+/// The cluster's address outlives the gateway, so other commands would wait for one to come back.
+fn forget_platform(target: &ClusterTarget) -> Result<(), String> {
+    ClusterState::forget(&target.context).map_err(|error| error.to_string())
 }
 
 /// Removes the platform with its data, or the whole kind `cluster`.
@@ -220,7 +225,7 @@ fn remove(target: &ClusterTarget, cluster: Option<&String>, is_dry_run: bool, ou
         None => deploy::remove_with_data(target, &progress),
     };
     drop(progress);
-    match removed.and_then(|()| ClusterState::forget(&target.context).map_err(|error| error.to_string())) {
+    match removed.and_then(|()| forget_platform(target)) {
         Ok(()) => {
             output.line("stopped");
             output.document(&json!({ "stopped": true }));

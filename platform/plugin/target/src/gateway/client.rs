@@ -70,6 +70,19 @@ impl Client {
         self.exchange(&request)
     }
 
+    /// `GET path`, repeated for up to `timeout` while connections break or time out. A cluster's address does that for a moment
+    /// when its gateway is replaced. A refused connection is final, because then nothing listens.
+    ///
+    /// # Errors
+    /// The last [`ClientError`].
+    pub fn get_retrying(&mut self, path: &str, timeout: Duration) -> Result<Reply, ClientError> {
+        let mut request = Vec::new();
+        serialise_get(self.connection.target(), path, &mut request);
+        self.exchange_retrying(&request, timeout, |error| {
+            error.kind() != io::ErrorKind::ConnectionRefused
+        })
+    }
+
     /// `GET path` with `headers`, which are whole lines.
     pub(crate) fn get_with_headers(&mut self, path: &str, headers: &[u8]) -> Result<Reply, ClientError> {
         let mut request = Vec::new();
@@ -147,15 +160,24 @@ impl Client {
     pub fn submit(&mut self, submission: &Submission<'_>, timeout: Duration) -> Result<Reply, ClientError> {
         let mut request = Vec::new();
         serialise_submission(submission, &mut request);
+        self.exchange_retrying(&request, timeout, |_| true)
+    }
+
+    fn exchange_retrying(
+        &mut self,
+        request: &[u8],
+        timeout: Duration,
+        is_transient: fn(&io::Error) -> bool,
+    ) -> Result<Reply, ClientError> {
         let deadline = Instant::now() + timeout;
         let mut backoff = INITIAL_BACKOFF;
         loop {
-            let reply = self.exchange(&request);
+            let reply = self.exchange(request);
             let wait = match &reply {
                 Ok(reply) if matches!(reply.status, 429 | 503) => {
                     backoff.max(Duration::from_secs(reply.retry_after.unwrap_or(0).into()))
                 }
-                Err(ClientError::Io { .. }) => backoff,
+                Err(ClientError::Io { source, .. }) if is_transient(source) => backoff,
                 _ => return reply,
             };
             if Instant::now() + wait >= deadline {
