@@ -14,7 +14,7 @@ use tally_request::CellType;
 use tally_trial::TrialError;
 
 use super::item::Item;
-use super::relation::{Relation, relation};
+use super::relation::is_about;
 use crate::empty_reply::Empty;
 use crate::outcome::{self, operands};
 use crate::read_back::claims::{Claims, Row, key};
@@ -299,7 +299,7 @@ impl<'a> Witness<'a> {
                 && !self.check.is_listing
                 && !self.sparing_steps.contains(&step)
                 && self.row(&claims, last - 1, old_replies.get(&other)).is_shown
-                && relation(item, self.check, &claims, last - 1) == Relation::Names;
+                && is_about(item, self.check, &claims, last - 1);
             let judge = |reply: &Exchange| {
                 let row = claims.row(other, reply, self.view.missing);
                 (

@@ -359,7 +359,7 @@ fn plain() -> Case {
         reuses_ids: false,
         rival: None,
         reads_last_name: false,
-        has_unrelated_names: false,
+        sibling: None,
         is_old_name_slow: false,
         read: Read::ById,
         delay: Delay::None,

@@ -11,7 +11,7 @@ use crate::empty_reply::Empty;
 use crate::read_back::claims::{Claims, Row};
 use crate::read_back::doubts::MARK_REMEDY;
 use crate::read_back::rehearsal::item::Item;
-use crate::read_back::rehearsal::relation::{Relation, relation};
+use crate::read_back::rehearsal::relation::is_about;
 use crate::requests::Version;
 use crate::requests::table::{Fact, Flips};
 
@@ -73,13 +73,13 @@ impl Witness<'_> {
                 && before.holds()
                 && (seems_moved || after.found.is_miss())
                 && !self.check.is_listing
-                && newest.is_some_and(|newest| relation(item, self.check, claims, newest) == Relation::None)
+                && newest.is_some_and(|newest| !is_about(item, self.check, claims, newest))
         };
         let is_harmful = earlier.iter().any(is_harmed);
         let problem = if is_harmful {
             Some((
                 "removes or changes an earlier item, which its request does not name",
-                "if the step renames that item, compare a value that it keeps; if the service replaces items on purpose, write one in each iteration; otherwise the service has lost it",
+                "if the step renames that item, compare a value that it keeps and does not send; if the service replaces items on purpose, write one in each iteration; otherwise the service has lost it",
             ))
         } else if load.lacks_key(step) && earlier.iter().any(is_revived) {
             Some((

@@ -141,6 +141,30 @@ pub(super) enum Rival {
     SecondWrite,
 }
 
+/// What the second item of an iteration shares with the first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sibling {
+    Unrelated,
+    /// Its key begins with that of the first.
+    LongerKey,
+    /// The key of the first begins with its own.
+    ShorterKey,
+    /// Both get the value that the check compares.
+    SameValue,
+}
+
+impl Sibling {
+    /// The keys of the first and of the second item.
+    fn keys(self) -> [&'static str; 2] {
+        match self {
+            Self::Unrelated => ["{{ id }}", "{{ uuid }}"],
+            Self::LongerKey => ["{{ id }}", "{{ id }}-second"],
+            Self::ShorterKey => ["{{ id }}-first", "{{ id }}"],
+            Self::SameValue => ["{{ id }}-first", "{{ id }}-second"],
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) seed: u64,
@@ -154,8 +178,8 @@ pub(super) struct Case {
     pub(super) rival: Option<Rival>,
     /// The check always asks for the name that the last step gives, and so finds nothing before that step.
     pub(super) reads_last_name: bool,
-    /// The name of the second item has nothing of that of the first.
-    pub(super) has_unrelated_names: bool,
+    /// The request for the second item does not name the first.
+    pub(super) sibling: Option<Sibling>,
     /// After a rename, the old name still finds the item for a moment.
     pub(super) is_old_name_slow: bool,
     pub(super) read: Read,
@@ -290,7 +314,7 @@ impl Case {
             reuses_ids: false,
             rival: None,
             reads_last_name: false,
-            has_unrelated_names: false,
+            sibling: None,
             is_old_name_slow: false,
             rename: None,
             is_slow_to_load: false,
@@ -402,6 +426,9 @@ impl Case {
     }
 
     fn steps(&self, create: &str, key: &str) -> String {
+        if let Some(sibling) = self.sibling {
+            return sibling_steps(sibling);
+        }
         let mut text = "set.price = 1\n".to_owned();
         if self.has_name_variable() {
             text += "set.name = '{{ id }}'\n";
@@ -419,9 +446,6 @@ impl Case {
             Some(Rival::LookAlikeStep) => format!("{rival_step}{uncaptured}\n"),
             Some(Rival::SecondWrite) if self.has_server_ids => {
                 format!("{rival_step}effect = 'write'\n{create}\n")
-            }
-            Some(Rival::SecondWrite) if self.has_unrelated_names => {
-                rival_step.clone() + &SECOND_NAMED_WRITE.replace("{{ id }}-second", "{{ uuid }}")
             }
             // The id is in the body of the first write only, but the second item shows it too.
             Some(Rival::SecondWrite) if self.delete.is_none() => format!(
@@ -551,6 +575,19 @@ impl Case {
         let is_intermittent = self.defect == Some(Defect::FailsSomeReads);
         sees_updates && is_whole && !never_works && !is_intermittent && !self.has_search_load
     }
+}
+
+/// An iteration that writes two items, and does nothing else.
+fn sibling_steps(sibling: Sibling) -> String {
+    let step = |name: &str, key: &str| {
+        let mut text = format!("[[load.steps]]\nname = '{name}'\n");
+        if sibling == Sibling::SameValue {
+            text += &format!("headers.{NAME_HEADER} = '{{{{ id }}}}'\n");
+        }
+        text + &SECOND_NAMED_WRITE.replace("{{ id }}-second", key)
+    };
+    let [first, second] = sibling.keys();
+    step("create", first) + &step("rival", second) + &format!("headers.{RIVAL_HEADER} = 'yes'\n")
 }
 
 /// The line of a creation that holds its request.

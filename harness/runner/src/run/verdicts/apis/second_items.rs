@@ -2,7 +2,7 @@
 
 use tally_output::Exit;
 
-use super::case::{Case, Defect, Read, Rival, Step};
+use super::case::{Case, Defect, Read, Rival, Sibling, Step};
 use super::{plain, run, verdict};
 
 const ALWAYS: Option<Step> = Some(Step {
@@ -82,11 +82,18 @@ fn a_first_write_that_leaves_nothing_to_find_counts_only_if_its_own_value_is_com
 
 #[test]
 fn a_write_may_end_only_an_item_that_it_names() {
-    for (seed, reads_early) in (1..=4).zip([true, false].into_iter().cycle()) {
+    let siblings = [
+        (Sibling::Unrelated, Read::StatusOnly),
+        (Sibling::LongerKey, Read::StatusOnly),
+        (Sibling::ShorterKey, Read::StatusOnly),
+        (Sibling::SameValue, Read::ById),
+    ];
+    for (seed, (sibling, read)) in (1..=8).zip(siblings.into_iter().cycle()) {
         let case = Case {
             seed,
-            reads_early,
-            has_unrelated_names: true,
+            read,
+            reads_early: seed > 4,
+            sibling: Some(sibling),
             ..two_items()
         };
         assert_eq!(verdict(&run(&case).0), Exit::Pass, "{case:?}");
