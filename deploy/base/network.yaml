@@ -66,7 +66,7 @@ spec:
   - to: [{namespaceSelector: {}, podSelector: {matchLabels: {k8s-app: kube-dns}}}]
     ports: [{protocol: UDP, port: 53}, {protocol: TCP, port: 53}]
 ---
-# The fleet reaches the API server, which has no label to select it by.
+# The fleet reaches the API server, which has no label to select it by, and gets the announcements of workers and replicas.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -75,7 +75,10 @@ metadata:
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: fleet}
 spec:
   podSelector: {matchLabels: {app.kubernetes.io/component: fleet}}
-  policyTypes: [Egress]
+  policyTypes: [Ingress, Egress]
+  ingress:
+  - from: [{namespaceSelector: {matchLabels: {tally.dev/namespace: workers}}}]
+    ports: [{protocol: UDP, port: 7001}]
   egress:
   - ports: [{protocol: TCP, port: 443}, {protocol: TCP, port: 6443}]
 ---
@@ -93,7 +96,8 @@ spec:
   - from: [{namespaceSelector: {matchLabels: {tally.dev/namespace: system}}}]
     ports: [{protocol: TCP, port: 2379}, {protocol: TCP, port: 9324}]
 ---
-# Workers and replicas accept connections from the roles and each other, and connect only to each other.
+# Workers and replicas accept connections from the roles and each other, and connect only to each other. They announce
+# their start to the fleet.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -111,6 +115,10 @@ spec:
   egress:
   - to: [{podSelector: {matchLabels: {app.kubernetes.io/part-of: tally}}}]
     ports: [{protocol: TCP, port: 7000}]
+  - to:
+    - namespaceSelector: {matchLabels: {tally.dev/namespace: system}}
+      podSelector: {matchLabels: {app.kubernetes.io/component: fleet}}
+    ports: [{protocol: UDP, port: 7001}]
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -71,6 +71,7 @@ spec:
   selector: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: fleet}
   ports:
   - {name: grpc, port: 7000, targetPort: grpc}
+  - {name: announcements, port: 7001, protocol: UDP}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -45,6 +45,7 @@ const EDGES: &[(&End, &End, u16)] = &[
     (&ADMIN, &REPLICA, 7000),
     (&WORKER, &REPLICA, 7000),
     (&REPLICA, &REPLICA, 7000),
+    (&REPLICA, &FLEET, 7001),
     (&FLEET, &OUTSIDE, 6443),
     (&FLEET, &OUTSIDE, 443),
 ];
@@ -60,6 +61,8 @@ const WALLS: &[(&End, &End, u16)] = &[
     (&REPLICA, &ETCD, 2379),
     (&WORKER, &SCHEDULER, 7000),
     (&WORKER, &GATEWAY, 7000),
+    (&WORKER, &FLEET, 7000),
+    (&OUTSIDE, &FLEET, 7001),
     (&WORKER, &OUTSIDE, 443),
     (&REPLICA, &OUTSIDE, 6443),
     (&ETCD, &OUTSIDE, 443),

@@ -32,6 +32,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: TALLY_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: TALLY_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        - name: TALLY_FLEET_IP
+          valueFrom: {configMapKeyRef: {name: tally-config, key: fleet-ip, optional: true}}
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         ports:
@@ -76,6 +80,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: TALLY_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: TALLY_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        - name: TALLY_FLEET_IP
+          valueFrom: {configMapKeyRef: {name: tally-config, key: fleet-ip, optional: true}}
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         ports:
@@ -120,6 +128,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: TALLY_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: TALLY_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        - name: TALLY_FLEET_IP
+          valueFrom: {configMapKeyRef: {name: tally-config, key: fleet-ip, optional: true}}
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         ports:
@@ -164,6 +176,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: TALLY_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: TALLY_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        - name: TALLY_FLEET_IP
+          valueFrom: {configMapKeyRef: {name: tally-config, key: fleet-ip, optional: true}}
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         ports:
@@ -211,6 +227,10 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: TALLY_POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - name: TALLY_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        - name: TALLY_FLEET_IP
+          valueFrom: {configMapKeyRef: {name: tally-config, key: fleet-ip, optional: true}}
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         ports:

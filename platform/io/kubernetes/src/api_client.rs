@@ -14,6 +14,7 @@ use serde_json::json;
 use tally_kubernetes::{Error, Mapped, NodeInfo, call_with_timeout, watch_objects};
 
 use crate::Call;
+use crate::announcement::{AnnouncedPods, Announcements};
 use crate::deployment::{DeploymentCopy, DeploymentSummary};
 use crate::fact::PodSummary;
 use crate::labels::{PART_OF, PLATFORM};
@@ -199,9 +200,30 @@ impl ApiClient {
         watch_objects(Api::all(self.client.clone()), labels).map(PodSummary::read)
     }
 
-    /// Watches the pods of one namespace matching `labels`.
-    pub fn watch_pods_in(&self, namespace: &str, labels: &str) -> Mapped<KubePod, PodSummary> {
-        watch_objects(Api::namespaced(self.client.clone(), namespace), labels).map(PodSummary::read)
+    /// Watches the members of one namespace matching `labels`.
+    pub fn watch_members(
+        &self,
+        namespace: &str,
+        labels: &str,
+        announcements: &Announcements,
+    ) -> AnnouncedPods {
+        announcements.apply_to(watch_objects(
+            Api::namespaced(self.client.clone(), namespace),
+            labels,
+        ))
+    }
+
+    /// The address of a Service within the cluster; none if it has none, or does not exist.
+    ///
+    /// # Errors
+    /// If the API call fails.
+    pub fn service_ip<'a>(&'a self, namespace: &'a str, name: &'a str) -> Call<'a, Option<IpAddr>> {
+        Box::pin(async move {
+            let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
+            let service =
+                call_with_timeout(format!("get service {namespace}/{name}"), api.get_opt(name)).await?;
+            Ok(service.and_then(|service| service.spec?.cluster_ip?.parse().ok()))
+        })
     }
 
     /// Watches the Deployments of one namespace matching `labels`.

@@ -26,6 +26,7 @@ use tally_model::{Layer, Pod, PodEvent, PodPhase, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster, Failure};
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
+use crate::announcement::Announcements;
 use crate::labels::{COMPONENT, NODE, PART_OF, PLATFORM};
 use crate::pod::{Template, read_pod};
 use crate::service::{self, LOAD_BALANCER};
@@ -67,6 +68,7 @@ pub struct Kubernetes {
     last_survey: Arc<Mutex<Option<placement::Survey>>>,
     /// The pods that were created here and have not yet responded to a connection.
     new_members: Arc<std::sync::Mutex<BTreeSet<String>>>,
+    announcements: Announcements,
 }
 
 impl Debug for Kubernetes {
@@ -90,6 +92,16 @@ impl Kubernetes {
             protected_set_size: None,
             last_survey: Arc::default(),
             new_members: Arc::default(),
+            announcements: Announcements::default(),
+        }
+    }
+
+    /// Its watches report a pod as running as soon as it is announced.
+    #[must_use]
+    pub fn with_announcements(self, announcements: Announcements) -> Self {
+        Self {
+            announcements,
+            ..self
         }
     }
 
@@ -352,6 +364,7 @@ impl Kubernetes {
     fn watch_pods_boxed(&self) -> BoxFuture<'_, Result<BoxSource<PodEvent>, PortError>> {
         Box::pin(async move {
             let pods = watch_objects(self.api::<KubePod>(), &member_selector());
+            let pods = self.announcements.apply_to(pods);
             Ok(Box::new(PodWatch::new(pods, self.settings.port)) as BoxSource<PodEvent>)
         })
     }

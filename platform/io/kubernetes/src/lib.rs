@@ -1,5 +1,6 @@
 //! The platform on Kubernetes: the cluster port, and what an operator needs: autoscalers, jobs, logs and pod states.
 
+mod announcement;
 mod api_client;
 mod autoscaler;
 mod cluster;
@@ -10,6 +11,7 @@ mod pod;
 mod service;
 mod watch;
 
+pub use announcement::{AnnouncedPods, Announcement, Announcements};
 pub use api_client::ApiClient;
 pub use autoscaler::{Autoscaler, AutoscalerSummary, Autoscalers, ConditionSummary, Live, Metric};
 pub use cluster::{Kubernetes, PortError, Settings};

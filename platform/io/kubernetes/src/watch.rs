@@ -3,22 +3,23 @@
 use std::pin::Pin;
 
 use k8s_openapi::api::core::v1::Pod as KubePod;
-use tally_kubernetes::{Change, Objects};
+use tally_kubernetes::Change;
 use tally_model::{PodEvent, PodPhase};
 use tally_ports::Source;
 
+use crate::announcement::AnnouncedPods;
 use crate::pod::read_pod;
 
 /// Changes of the platform's pods, as the cluster port has them.
 #[derive(Debug)]
 pub(crate) struct PodWatch {
-    pods: Objects<KubePod>,
+    pods: AnnouncedPods,
     /// The TCP port on which every pod listens.
     port: u16,
 }
 
 impl PodWatch {
-    pub(crate) const fn new(pods: Objects<KubePod>, port: u16) -> Self {
+    pub(crate) const fn new(pods: AnnouncedPods, port: u16) -> Self {
         Self { pods, port }
     }
 
@@ -55,8 +56,10 @@ mod tests {
     use futures::{StreamExt, stream};
     use kube::runtime::watcher::Event;
     use serde_json::json;
+    use tally_kubernetes::Objects;
 
     use super::*;
+    use crate::Announcements;
 
     fn pod(name: &str, phase: &str) -> KubePod {
         serde_json::from_value(json!({
@@ -79,7 +82,8 @@ mod tests {
             Ok(Event::Apply(pod("a", "Running"))),
             Ok(Event::Delete(pod("a", "Running"))),
         ];
-        let mut watch = PodWatch::new(Objects::from_events(stream::iter(events).boxed()), 7000);
+        let pods = Objects::from_events(stream::iter(events).boxed());
+        let mut watch = PodWatch::new(Announcements::default().apply_to(pods), 7000);
         assert_eq!(Source::next(&mut watch).await, Some(Vec::new()));
         let phase = |events: Option<Vec<PodEvent>>| events.unwrap()[0].pod.phase;
         assert_eq!(phase(Source::next(&mut watch).await), PodPhase::Running);

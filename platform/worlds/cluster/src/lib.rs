@@ -12,7 +12,7 @@ pub use agents::Agents;
 pub use operator::{
     LOAD_NAMESPACE, LiveFact, LogGaps, Operator, STORE_NAMESPACE, SYSTEM_NAMESPACE, WORKERS_NAMESPACE,
 };
-pub use platform::{CONFIG_MAP, NODE_PORT, Options, Platform, Sets, new_name, stop};
+pub use platform::{CONFIG_MAP, NODE_PORT, Options, Platform, REPORT_TIMEOUT, Sets, new_name, stop};
 pub use tally_kubernetes::NodeInfo;
 pub use tally_platform_kubernetes::{AutoscalerSummary, DeploymentSummary, PodSummary};
 pub use tally_process::Error;

@@ -28,6 +28,8 @@ pub const NODE_PORT: u16 = 30_080;
 const TERMINATION_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long pods may take to be deleted.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(1);
+/// How long the kubelet may take to report a container that has started.
+pub const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Most rounds of deleting members that were created after the previous deletion.
 const MAX_DELETE_ROUNDS: u32 = 20;
 /// The Deployments of the control plane.
@@ -139,6 +141,14 @@ impl Platform {
     /// If the API call fails.
     pub fn activate(&self, layers: &[Layer]) -> Result<(), Error> {
         deployments::activate(&self.operator, &self.options, layers)
+    }
+
+    /// Gives the kubelet a moment to report the members that have announced themselves, so that `kubectl` shows them running.
+    pub fn await_kubelet(&self) {
+        // A spare may still be starting, which is no error.
+        let _late = (self.operator).wait_for_pods(REPORT_TIMEOUT, "the kubelet's reports", |pods| {
+            member_pods(pods).all(|pod| pod.running || pod.gone).then_some(())
+        });
     }
 
     /// A warning for each kind of quorum that the loss of one node would break, as the pods are placed now.
@@ -273,9 +283,12 @@ fn member_pods(pods: &[PodSummary]) -> impl Iterator<Item = &PodSummary> {
 
 fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> Result<(), Error> {
     let text = serde_json::to_string(platform).map_err(|error| Error::Start(error.to_string()))?;
-    let data = BTreeMap::from([("platform.json", text), ("cluster", cluster.to_owned())]);
+    let mut data = BTreeMap::from([("platform.json", text), ("cluster", cluster.to_owned())]);
     operator.call_api(async |api| {
         api.patch_config_map(SYSTEM_NAMESPACE, CONFIG_MAP, &data).await?;
+        // Members announce themselves to the fleet, and their network policy lets them look up no name.
+        let fleet = api.service_ip(SYSTEM_NAMESPACE, "fleet").await?;
+        data.extend(fleet.map(|ip| ("fleet-ip", ip.to_string())));
         api.patch_config_map(WORKERS_NAMESPACE, CONFIG_MAP, &data).await
     })
 }

@@ -11,7 +11,7 @@ use tally_kubernetes::Change;
 use tally_model::{
     Epoch, Instant, Layer, Member, NodeId, Observation, Precondition, SetId, SetRecord, SetState, Step,
 };
-use tally_platform_kubernetes::{ApiClient, COMPONENT, PART_OF, PLATFORM, PodSummary, with_port};
+use tally_platform_kubernetes::{AnnouncedPods, PodSummary, with_port};
 use tally_ports::{Clock, MetadataStore};
 use tally_process::{RoleContext, World};
 use tally_roles::fleet::{SETS_PREFIX, record_key};
@@ -23,17 +23,16 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Maximum number of records to list; more than any Deployment here has pods.
 const SETS_MAX: usize = 4_096;
 
-/// Starts to record the pods that `api` sees in `namespace`; their gRPC servers are on `port`.
-pub(crate) fn start<W: World>(context: &RoleContext<W>, api: ApiClient, namespace: String, port: u16) {
+/// Starts to record the workers in `pods`; their gRPC servers are on `port`.
+pub(crate) fn start<W: World>(context: &RoleContext<W>, mut pods: AnnouncedPods, port: u16) {
     let context = context.clone();
     let tasks = context.tasks.clone();
     tasks.spawn(async move {
         let shutdown = context.shutdown.clone();
         let work = async {
-            let mut pods = api.watch_pods_in(&namespace, &format!("{PART_OF}={PLATFORM},{COMPONENT}=worker"));
             let mut reconciler = Reconciler::new(port);
             load(&context, &mut reconciler).await;
-            while let Some(changes) = pods.next().await {
+            while let Some(changes) = pods.next_summaries().await {
                 let observations = reconciler.apply(context.clock.now(), changes);
                 for observation in &observations {
                     context.observe(observation);

@@ -3,11 +3,12 @@
 //! Workers and replicas get theirs in `TALLY_CONFIG_JSON`, because the kubelet polls for volumes before it starts a
 //! pod. A pod that starts while the file is being rewritten may see parts of both versions; it detects this and exits.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use tally_model::{Layer, NodeId, PlatformConfig, SetId};
+use tally_platform_kubernetes::Announcement;
 
 use crate::role::Role;
 
@@ -66,6 +67,8 @@ pub(crate) struct Config {
     pub fleet: FleetConfig,
     /// The node id and incarnation of a worker or replica; none for a warm spare.
     pub node: Option<(NodeId, u32)>,
+    /// What a worker or replica tells the fleet when it has started, and where; none if the fleet's address is unknown.
+    pub announcement: Option<(Announcement, IpAddr)>,
 }
 
 /// The path of the platform's configuration if the environment names no other.
@@ -164,6 +167,17 @@ impl Reader<'_> {
         }
     }
 
+    /// See [`Config::announcement`].
+    fn announcement(&mut self) -> Option<(Announcement, IpAddr)> {
+        let uid = self.optional("TALLY_POD_UID")?;
+        let mut address = |name| {
+            let text = self.optional(name)?;
+            self.parsed(name, &text)
+        };
+        let (fleet, ip) = (address("TALLY_FLEET_IP")?, address("TALLY_POD_IP")?);
+        Some((Announcement { uid, ip }, fleet))
+    }
+
     fn adopts_pods(&mut self) -> bool {
         let sets = self.text("TALLY_SETS", "make");
         if !matches!(sets.as_str(), "make" | "adopt") {
@@ -231,6 +245,7 @@ impl Config {
 
         let grpc = reader.address("TALLY_GRPC", all_interfaces(7000));
         let candidate = reader.candidate(role, grpc.port());
+        let announcement = reader.announcement();
         let http = reader.address("TALLY_HTTP", all_interfaces(8080));
         let health = reader.address("TALLY_HEALTH", all_interfaces(9090));
         let metrics = reader.address("TALLY_METRICS", all_interfaces(6443));
@@ -274,6 +289,7 @@ impl Config {
                 fleet_address,
                 fleet,
                 node,
+                announcement,
             }),
             _ => Err(format!(
                 "{} cannot start: {}",

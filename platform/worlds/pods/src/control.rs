@@ -7,7 +7,9 @@ use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams, Term};
 use tally_http::GatewayHandle;
 use tally_kubernetes::{Access, connect};
 use tally_model::{NodeId, Observation, Step};
-use tally_platform_kubernetes::{ApiClient, Kubernetes, Settings, Template};
+use tally_platform_kubernetes::{
+    Announcements, ApiClient, COMPONENT, Kubernetes, PART_OF, PLATFORM, Settings, Template,
+};
 use tally_ports::{Clock, Cluster, MetadataStore, Watch};
 use tally_process::status::Status;
 use tally_process::{
@@ -211,17 +213,22 @@ impl ControlPlane<'_> {
     }
 
     /// The cluster service of a platform whose pods Kubernetes makes.
-    async fn start_adopting_fleet(&self) -> Result<(), Error> {
+    async fn start_adopting_fleet(&self, announcements: &Announcements) -> Result<(), Error> {
         let client = connect(&Access::Pod).await.map_err(start_error)?;
         let context = self.client_context(Role::Fleet, to_standard_output())?;
-        let (namespace, port) = (self.config.fleet.namespace.clone(), self.config.grpc.port());
-        adopt::start(&context, ApiClient::new(client), namespace, port);
+        let workers = format!("{PART_OF}={PLATFORM},{COMPONENT}=worker");
+        let pods =
+            ApiClient::new(client).watch_members(&self.config.fleet.namespace, &workers, announcements);
+        adopt::start(&context, pods, self.config.grpc.port());
         serve_grpc(router_with_health(), self.config.grpc, self.shutdown).await
     }
 
     async fn start_fleet(&self) -> Result<(), Error> {
+        let announcements = Announcements::listen(self.config.grpc.ip())
+            .await
+            .map_err(Error::system("cannot listen for announcements"))?;
         if self.config.fleet.adopts_pods {
-            return self.start_adopting_fleet().await;
+            return self.start_adopting_fleet(&announcements).await;
         }
         let fleet_config = &self.config.fleet;
         let text = std::fs::read_to_string(&fleet_config.template_path).map_err(Error::system(format!(
@@ -238,7 +245,9 @@ impl ControlPlane<'_> {
         };
         let client = connect(&Access::Pod).await.map_err(start_error)?;
         let spares = self.config.platform.scaling.spares.unwrap_or(0);
-        let mut cluster = Kubernetes::new(client, settings).with_spares(spares);
+        let mut cluster = Kubernetes::new(client, settings)
+            .with_spares(spares)
+            .with_announcements(announcements);
         if self.term.is_some() {
             cluster = cluster.highly_available(self.config.platform.members_per_set());
         }

@@ -22,6 +22,9 @@ pub(crate) async fn run(config: Config) -> Result<(), Error> {
     let listener = bind(config.grpc).await?;
     // From here on, the worst case for a call is to wait in the listen backlog.
     ready.mark_ready();
+    if let Some((announcement, fleet)) = config.announcement {
+        tokio::spawn(announcement.send(fleet));
+    }
     let ((node, incarnation), listener) = match config.node {
         Some(identity) => (identity, listener),
         None => tokio::select! {

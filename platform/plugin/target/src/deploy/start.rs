@@ -158,6 +158,7 @@ pub fn start(
     cx.step(&format!("starting the roles on {}", target.context));
     let platform = Platform::start(&options).map_err(|error| error.to_string())?;
     wait_until_ready(&Cluster(platform.clone()), &options.platform, options.timeout, cx)?;
+    platform.await_kubelet();
     if has_standbys {
         for warning in platform.spread_warnings() {
             tracing::warn!("{warning}");

@@ -21,7 +21,7 @@ use tally_core::{Fault, FaultError, HoldKind, Injection};
 use tally_history::Effect;
 use tally_kubernetes_target::Outage;
 use tally_model::FaultType;
-use tally_platform_cluster::{Operator, PodSummary, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
+use tally_platform_cluster::{Operator, PodSummary, REPORT_TIMEOUT, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
 use tally_platform_config::ETCD;
 
 use super::pause::{self, Woken};
@@ -140,6 +140,18 @@ impl<'a> ClusterFault<'a> {
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_match =
             |pod: &PodSummary, victim: &Victim| pod.name == victim.pod || has_address(pod, &victim.address);
+        // A member announces itself, and so may serve before the kubelet reports its container.
+        let reported = self
+            .operator
+            .wait_for_pods(REPORT_TIMEOUT, "the victims' containers", |pods| {
+                let runs = |victim| pods.iter().any(|pod| pod.running && is_match(pod, victim));
+                victims.iter().all(runs).then_some(())
+            });
+        let pods = if reported.is_ok() {
+            self.operator.pods()
+        } else {
+            pods
+        };
         let with_pod = |victim: Victim| {
             let mut workers = pods.iter().filter(|pod| pod.namespace == WORKERS_NAMESPACE);
             let pod = workers.find(|pod| is_match(pod, &victim)).cloned();
