@@ -1,5 +1,6 @@
 //! Tests the manual: paths and links exist, commands and experiments are valid, and CI runs the two commands of the README.
 
+mod budgets;
 mod commands;
 mod examples;
 mod figures;

@@ -1,4 +1,4 @@
-# A platform that survives a lost node: three members of etcd, and two pods of each role (docs/platform/high-availability.md).
+# A platform that survives a lost node: three members of etcd, and two pods of each role (docs/platform/running.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources: [budgets.yaml, etcd-peers.yaml]

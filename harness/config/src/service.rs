@@ -165,7 +165,7 @@ keys! {
         /// then stay open too, which blocks a server that serves one connection at a time.
         #[serde(default, skip_serializing_if = "is_zero")]
         preconnect: u32 = Kind::integer(0, 20_000), default 0;
-        /// How many threads send a load. By default there is [one for each 20,000 requests a second](../reference/load-and-latency.md#threads).
+        /// How many threads send a load. By default there is [one for each 20,000 requests a second](latency.md#threads).
         #[serde(default, skip_serializing_if = "Option::is_none")]
         threads: Option<u32> = Kind::integer(1, 256);
         /// The address to connect to instead of the host in `url`, which is still the name that is requested: `127.0.0.1:8443`.

@@ -81,7 +81,7 @@ pub(crate) fn limits(results: &[(&Workload, Result<Trials, String>)]) -> Vec<Str
             Limit::RegressionMillis(most) => {
                 let p50 = measured(name)?;
                 format!(
-                    "{name} = {p50:.2} ms; regression limit {most} ms, on the machine of docs/benchmarks.md: {}",
+                    "{name} = {p50:.2} ms; regression limit {most} ms, on the machine of docs/benchmarks/load.md: {}",
                     kept(p50, most)
                 )
             }

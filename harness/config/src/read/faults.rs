@@ -24,7 +24,7 @@ keys! {
         victims: Flat<SelectorKeys>;
         /// When it begins, counted from the start of the measure phase.
         at: Option<Duration> = Kind::duration(0, DAY), required;
-        /// How long it lasts. A [one-way change](../guides/one-way-steps.md) has no end: it is
+        /// How long it lasts. A [one-way change](../guides/clusters.md#one-way-steps) has no end: it is
         /// held responsible for errors that begin within this time, by default 1s.
         length as "for": Option<Duration> = Kind::duration(1, DAY);
         /// Repeats the fault until the measure phase ends; this is the time from start to start. Default: once.

@@ -166,7 +166,7 @@ keys! {
         /// service, the driver is the service.
         driver: Option<CommandLine>;
         /// A role of the target's cluster: all requests go to the node that has it. Default: each client stays with a node that is
-        /// [drawn from the seed](routing.md).
+        /// [drawn from the seed](../guides/clusters.md#where-the-load-goes).
         follow: Option<String> = Kind::Name;
         /// With `follow`: some clients stay with a deposed holder until it gives up the role.
         follow_deposed: bool, default false;

@@ -36,7 +36,7 @@ keys! {
         services: Vec<String>;
         /// compose: the name of a project that already runs. Tally uses it instead of starting one, and leaves it running.
         project: Option<String>;
-        /// workload: how many pods it has. With this key [each pod is a node](../guides/kubernetes-pods.md), with roles and faults of its own.
+        /// workload: how many pods it has. With this key [each pod is a node](../guides/kubernetes.md#each-pod-as-a-node), with roles and faults of its own.
         pods: Option<usize> = Kind::integer(1, 64);
         /// compose, pods: names for ports inside the containers, `{ client = 2379, peer = 2380 }`. They need not be published.
         ports: Ports = FIXED_PORTS;

@@ -32,7 +32,7 @@ keys! {
     pub(crate) struct TargetKeys in "[target]" {
         /// The base URL of the service: `http://127.0.0.1:8080`, `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`.
         /// It may come from the environment: `{{ env.BASE_URL }}`. Its path precedes those of loads and read-backs. That of a database may have a login.
-        /// A list names the nodes of a [cluster that already runs](routing.md#a-cluster-that-already-runs).
+        /// A list names the nodes of a [cluster that already runs](../guides/clusters.md#a-cluster-that-already-runs).
         url: Option<Urls>;
         /// The roles and the setup of its nodes.
         _running: Flat<RunningKeys>;

@@ -88,13 +88,13 @@ keys! {
         patch: Option<String>;
         /// workload: send the load to its pods through the API server. This is slow, and meant for a first test.
         port_forward: bool, default false;
-        /// The image of [Tally's agents on Kubernetes](../reference/kubernetes-agents.md). Default: on kind, Tally builds that of
+        /// The image of [Tally's agents on Kubernetes](../guides/kubernetes.md#agents). Default: on kind, Tally builds that of
         /// the node agent; `--in-cluster` alone uses `tally:dev`.
         agent_image: Option<String>;
-        /// YAML that is [merged into the pod of each agent](../reference/kubernetes-agents.md#changing-the-pod):
+        /// YAML that is [merged into the pod of each agent](../guides/kubernetes.md#changing-the-pod):
         /// `spec: {imagePullSecrets: [{name: registry}]}`.
         agent_pod: Option<String>;
-        /// workload: [your own program](../guides/custom-autoscaler.md#a-workload-on-kubernetes) that replaces its autoscaler
+        /// workload: [your own program](../guides/autoscalers.md#a-workload-on-kubernetes) that replaces its autoscaler
         /// during a trial: `./mine.py`.
         scaler: Option<String>;
     }

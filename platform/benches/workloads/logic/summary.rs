@@ -43,7 +43,7 @@ fn a_slow_baseline_exceeds_its_own_limit_while_it_lowers_a_ratio() {
         [
             "throughput-collect / throughput-none = 0.25; target >= 0.25: reached",
             "throughput-pbft / throughput-none = 0.24; target >= 0.25: missed",
-            "latency-none = 4.00 ms; regression limit 2.7 ms, on the machine of docs/benchmarks.md: exceeded",
+            "latency-none = 4.00 ms; regression limit 2.7 ms, on the machine of docs/benchmarks/load.md: exceeded",
             "latency-collect / latency-none = 2.50; regression limit 4.5: kept",
             "latency-collect-alone / latency-none-alone: the ratio needs both in one run",
         ]

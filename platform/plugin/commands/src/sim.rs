@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
         let Some(mutant) = tally_consensus::mutant::Mutant::from_name(name) else {
             output.error(
                 &format!("`{name}` is not a mutant"),
-                Some("docs/platform/simulation.md lists them"),
+                Some("platform/logic/consensus/src/mutant.rs lists them"),
             );
             return Exit::BadInput;
         };

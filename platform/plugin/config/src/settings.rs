@@ -84,12 +84,12 @@ settings! {
         /// When a ready task is dispatched: at once, or by the original report's polling. `whole` has one worker compute each
         /// expression, without splitting it and without replicas.
         dispatch: &'static str = Kind::choice(Dispatch::WORDS), default "event" => [dispatch by Dispatch::from_name];
-        /// [Which sets take which tasks](../platform/pools.md). `shared` changes the default `scaler` to `kalman`.
+        /// [Which sets take which tasks](../platform/scaling.md#pools-and-slots). `shared` changes the default `scaler` to `kalman`.
         pools: &'static str = Kind::choice(Pools::WORDS), default "per-operation" => [pools by Pools::from_name];
         /// How many service times pass at once on one member. Default: 1; in a shared pool 16, or as many as one CPU can serve.
         slots: Option<u32> = Kind::integer(1, 1_024);
         /// The scaling policy that sets the number of worker sets. `fixed-N` keeps N, and a path such as `./mine.py` runs
-        /// [your own program](../guides/custom-autoscaler.md).
+        /// [your own program](../guides/autoscalers.md#write-your-own-autoscaler).
         scaler: Policy, default "threshold";
         /// Policies whose decisions are recorded but not applied. Default: none.
         shadows: Option<Shadows>;
@@ -114,14 +114,14 @@ settings! {
         min: u32 = Kind::integer(0, 64), default 1 => [bounds.min];
         /// The maximum number of sets per layer.
         max: u32 = Kind::integer(1, 64), default 8 => [bounds.max];
-        /// On a cluster and in virtual time: the number of [warm spares](../platform/recovery.md#warm-spares), which replace
+        /// On a cluster and in virtual time: the number of [warm spares](../platform/consensus.md#warm-spares), which replace
         /// failed members without waiting for a pod to start. They count in `pod_seconds`. Default: none.
         spares: Option<u32> = Kind::integer(0, 8) => [scaling.spares];
         /// The service time of the operations. Default: none.
         work: Option<Table<WorkKeys>>;
         /// [Functions](../platform/functions.md#test-it) that `expr` can call: `{ score = "score.wasm" }`. Paths are relative to
-        /// the experiment file. One that `request` [loads over HTTP](../platform/cgi.md#under-faults), or that has variables, is a table:
-        /// `{ api = { path = "api.wasm", http = true, env = { SALT = "{{ env.SALT }}" } } }`. A [synthetic function](../platform/many-functions.md) has a service time instead:
+        /// the experiment file. One that `request` [loads over HTTP](../platform/functions.md#test-it), or that has variables, is a table:
+        /// `{ api = { path = "api.wasm", http = true, env = { SALT = "{{ env.SALT }}" } } }`. A [synthetic function](../platform/scaling.md#many-functions) has a service time instead:
         /// `{ resize = { mean = "80ms" } }`.
         functions: Vec<Declared> = Kind::Values;
         /// The visibility timeout of a received message.

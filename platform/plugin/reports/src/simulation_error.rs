@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use tally_reports::unit;
 
-// The ratios in docs/benchmarks/simulation.md.
+// The ratios in docs/benchmarks/platform.md.
 pub(crate) const LOCAL_ERROR: &str = "0.08 to 0.77 times the latencies of local runs on two cores";
 pub(crate) const CLUSTER_ERROR: &str = "0.11 to 0.80 times the latencies of a burst on kind on two cores";
 

@@ -56,7 +56,7 @@ impl Host {
     pub const fn new(cpus: u32) -> Self {
         Self {
             cpus,
-            // These three are fitted to `burst` on two cores (docs/benchmarks/simulation.md).
+            // These three are fitted to `burst` on two cores (docs/benchmarks/platform.md).
             cpu_per_event: Duration::from_micros(240),
             pod_start: Duration::from_millis(800),
             pod_start_threads: 9,

@@ -1,6 +1,6 @@
 //! Messages that can be received although they are not on the disk yet.
 //!
-//! As in the embedded store (docs/internals/decisions/deliver-messages-before-they-are-durable.md), a message is delivered as soon
+//! As in the embedded store (docs/internals/decisions.md), a message is delivered as soon
 //! as it is on its way to the disk, and its sender is notified when it is durable. Inbound messages begin a commit, as every
 //! write of a key does. Tasks and answers, for which nobody waits, share the next commit, or begin one after
 //! [`Costs::linger`]. If a message is lost with the process, so is whoever received it, because both are one process.

@@ -53,9 +53,9 @@ keys! {
         set: Vec<Variable<Structured>> = Kind::Values;
         /// What follows a failed step. Default: `stop`.
         on_failure: Option<OnFailure>;
-        /// The steps are guesses, as those of an [import](../guides/openapi.md). One that never works in the rehearsal ends the trial before its load, as inconclusive.
+        /// The steps are guesses, as those of an [import](../guides/importing.md#from-an-openapi-description). One that never works in the rehearsal ends the trial before its load, as inconclusive.
         inferred: bool, default false;
-        /// The users [listen](../guides/websockets.md#check-delivery) on their WebSockets for the messages of a load: `listen.to = "chat"`.
+        /// The users [listen](../guides/grpc-and-streams.md#check-delivery) on their WebSockets for the messages of a load: `listen.to = "chat"`.
         listen: Option<Table<Listen>>;
     }
 
@@ -109,7 +109,7 @@ keys! {
     }
 
     pub(crate) struct StepKeys in "[[load.steps]]" {
-        /// The request: `GET /items/{{ item }}`. A whole URL, or a captured one, sends it to another server. `WS /chat` opens the user's [WebSocket](../guides/websockets.md).
+        /// The request: `GET /items/{{ item }}`. A whole URL, or a captured one, sends it to another server. `WS /chat` opens the user's [WebSocket](../guides/grpc-and-streams.md#websockets).
         request: Option<Addressed>;
         /// Its headers and body.
         content: Flat<Content>;

@@ -27,7 +27,7 @@ impl Invariant for Epochs {
     }
 
     fn source(&self) -> &'static str {
-        "docs/internals/decisions/let-members-order-their-replacement.md"
+        "docs/internals/decisions.md"
     }
 
     fn on_set_record(&mut self, record: &SetRecord) -> CheckResult {

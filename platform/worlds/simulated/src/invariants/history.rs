@@ -25,7 +25,7 @@ impl Invariant for OneHistory {
     }
 
     fn source(&self) -> &'static str {
-        "docs/internals/decisions/let-members-order-their-replacement.md"
+        "docs/internals/decisions.md"
     }
 
     fn on_set_record(&mut self, record: &SetRecord) -> CheckResult {
