@@ -288,4 +288,8 @@ fn a_stored_run_gives_the_same_bytes_again() {
         .expect(0)
         .json();
     assert_eq!(std::fs::read(page).unwrap(), made.0);
+
+    // Nothing can be created in /proc, not even by root.
+    let unwritten = sandbox.tally(&["report", "latest", "--out", "/proc/page.html"]);
+    assert!(!unwritten.expect(5).err.contains("runs are named"));
 }

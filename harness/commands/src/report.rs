@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use serde_json::json;
-use tally_history::{Analysis, Document, RunReader, RunStatus, window_name};
+use tally_history::{Analysis, Document, HistoryError, RunReader, RunStatus, window_name};
 use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning, WarningCode};
 use tally_runner::registry;
 
@@ -35,8 +35,37 @@ pub(crate) fn formats(offered: fn(&Format) -> bool) -> impl TypedValueParser<Val
     PossibleValuesParser::new(values).try_map(|name| Format::named(&name).ok_or("unknown format"))
 }
 
-/// How runs are named.
-const RUN_NAMES_HELP: &str = "runs are named `latest`, `burst/latest`, or by their path";
+/// Why a run was not reported.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Read(#[from] HistoryError),
+    #[error("{0} is still running")]
+    Running(String),
+    #[error(transparent)]
+    Render(#[from] tally_reports::Error),
+    #[error(transparent)]
+    WriteToRun(HistoryError),
+    #[error("{}: {source}", path.display())]
+    Write { path: PathBuf, source: std::io::Error },
+}
+
+impl Error {
+    /// Prints it, and returns its exit code.
+    fn report(&self, output: &Output) -> Exit {
+        let (exit, help) = match self {
+            Self::Read(HistoryError::Missing { .. } | HistoryError::Name { .. }) => (
+                Exit::BadInput,
+                Some("runs are named `latest`, `burst/latest`, or by their path"),
+            ),
+            Self::Read(_) | Self::Running(_) | Self::Render(_) => (Exit::BadInput, None),
+            Self::WriteToRun(_) => (Exit::Environment, Some("--out FILE writes the page elsewhere")),
+            Self::Write { .. } => (Exit::Environment, None),
+        };
+        output.error(&self.to_string(), help);
+        exit
+    }
+}
 
 /// Renders every run.
 pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
@@ -59,10 +88,7 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
     for wanted in &args.runs {
         match report_run(wanted, args, global, output) {
             Ok(page) => pages.push(page),
-            Err(problem) => {
-                output.error(&problem, Some(RUN_NAMES_HELP));
-                return Exit::BadInput;
-            }
+            Err(error) => return error.report(output),
         }
     }
     output.document(&json!({ "pages": pages }));
@@ -76,43 +102,36 @@ fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Out
         if format.needs_histograms {
             return with_histograms(&run, report);
         }
-        report
-            .attach(&run, &registry().reports)
-            .map_err(|error| error.to_string())?;
+        report.attach(&run, &registry().reports)?;
         Ok(MeasuredRun {
             report,
             histograms: Vec::new(),
         })
     };
     let options = registry().report_options().color(output.is_colored());
-    let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, String>>();
-    let printed =
-        runs.and_then(|runs| (format.render_runs)(&runs, options).map_err(|error| error.to_string()));
+    let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, Error>>();
+    let printed = runs.and_then(|runs| Ok((format.render_runs)(&runs, options)?));
     match printed {
         Ok(text) => {
             output.line(text.trim_end());
             output.document(&json!({ "report": text }));
             Exit::Pass
         }
-        Err(problem) => {
-            output.error(&problem, Some(RUN_NAMES_HELP));
-            Exit::BadInput
-        }
+        Err(error) => error.report(output),
     }
 }
 
 /// Adds the distributions of times in each trial, which are read from its history.
-fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
+fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, Error> {
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut times = Vec::new();
-    for reader in run.trials().map_err(|error| error.to_string())? {
+    for reader in run.trials()? {
         let trial = report.trials.iter().find(|trial| trial.number == reader.number());
         // The window `always` covers the whole trial.
         if let Some(window) = trial.and_then(|trial| trial.summary.window(window_name::ALWAYS)) {
-            let analysis = Analysis::read(&reader, registry().history.plugins(), threads)
-                .map_err(|error| error.to_string())?;
+            let analysis = Analysis::read(&reader, registry().history.plugins(), threads)?;
             times.push((reader.number(), analysis.distributions(&window.spans)));
-            analysis.verify().map_err(|error| error.to_string())?;
+            analysis.verify()?;
         }
     }
     Ok(MeasuredRun {
@@ -122,10 +141,10 @@ fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, St
 }
 
 /// A run and its results as they were stored, with a warning if they were edited.
-fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), String> {
-    let run = RunReader::open(&global.runs_dir, wanted).map_err(|error| error.to_string())?;
+fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), Error> {
+    let run = RunReader::open(&global.runs_dir, wanted)?;
     let report = match (run.document(Document::Results), run.record().status) {
-        (Err(_), RunStatus::Running) => return Err(format!("{} is still running", run.id())),
+        (Err(_), RunStatus::Running) => return Err(Error::Running(run.id().to_string())),
         (Err(_), RunStatus::Crashed) => {
             output.note(&match run.write_failure() {
                 Some(failure) => format!(
@@ -138,14 +157,14 @@ fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(Ru
         }
         (stored, _) => stored,
     };
-    let mut report: RunReport = report.map_err(|error| error.to_string())?;
+    let mut report: RunReport = report?;
     // The results are written first, so the disk may have had no room for the page that they point to.
     let page = Document::Report.file_name();
     if !run.directory().join(page).is_file() {
         report.next.retain(|command| !command.ends_with(page));
     }
 
-    let changes = run.changed().map_err(|error| error.to_string())?;
+    let changes = run.changed()?;
     if let Some(text) = tally_history::describe_changes(&changes) {
         let warning = Warning {
             code: WarningCode::Changed,
@@ -163,23 +182,23 @@ fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(Ru
 }
 
 /// Prints the summary of one run and writes its HTML page. Returns the path of the page.
-fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
+fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, Error> {
     let (run, mut report) = read_stored_run(wanted, global, output)?;
-    report
-        .attach(&run, &registry().reports)
-        .map_err(|error| error.to_string())?;
+    report.attach(&run, &registry().reports)?;
     let options = registry().report_options().color(output.is_colored());
     crate::summary::print(&report, output);
-    let page = tally_reports::html(&report, options).map_err(|error| error.to_string())?;
+    let page = tally_reports::html(&report, options)?;
     let page_path = match &args.html {
         Some(file) => {
-            gate::write_file(file, Content::Markup, page)
-                .map_err(|error| format!("{}: {error}", file.display()))?;
+            gate::write_file(file, Content::Markup, page).map_err(|source| Error::Write {
+                path: file.clone(),
+                source,
+            })?;
             file.display().to_string()
         }
         None => {
             run.write_text(Document::Report, &page)
-                .map_err(|error| error.to_string())?;
+                .map_err(Error::WriteToRun)?;
             run.directory().join("report.html").display().to_string()
         }
     };
