@@ -36,7 +36,6 @@ impl Change {
         }
     }
 
-    /// How many bytes it writes.
     pub(crate) const fn written_bytes(&self) -> usize {
         match self {
             Self::Write { bytes, .. } => bytes.len(),

@@ -1,7 +1,4 @@
 //! Mounts a disk, injects faults into it, and unmounts it.
-//!
-//! A power loss can be tied to a call, such as the third sync of a log file. [`Disk::arm`] sets that *trigger*, which
-//! *strikes* when the call arrives. After the program has been killed, [`Disk::lose_power`] discards unsynced changes.
 
 use std::io;
 use std::path::{Path, PathBuf};

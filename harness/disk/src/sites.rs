@@ -1,7 +1,4 @@
-//! Counts the distinct things that a program does to its disk.
-//!
-//! Each is a *site*: a place at which a crash or an error can be aimed, such as the syncs of `./wal/#.log` during the
-//! load.
+//! Counts the distinct things that a program does to its disk, each of which is a site.
 
 use std::collections::BTreeMap;
 use std::fmt;

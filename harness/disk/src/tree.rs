@@ -222,7 +222,6 @@ impl Tree {
         self.forget(number, released_lookups);
     }
 
-    /// The numbers of all inodes.
     pub(crate) fn inode_numbers(&self) -> Vec<INodeNo> {
         self.inodes.keys().copied().map(INodeNo).collect()
     }

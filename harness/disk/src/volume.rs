@@ -1,8 +1,7 @@
 //! The state that the FUSE threads of a disk share, and the file operations with the faults applied to them.
 //!
 //! An operation first checks whether an injected fault makes it fail. Otherwise it is applied to the [`Tree`] and
-//! counted towards the *trigger*, which names the call at which the power is to fail. Once the trigger has *struck*,
-//! changes and syncs hang until the program is killed.
+//! counted towards the trigger. Once that has struck, changes and syncs hang until the program is killed.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -120,7 +119,6 @@ impl Volume {
         Some(refusal)
     }
 
-    /// Records that a call fails.
     fn record_failure(&self, call: DiskCall, path: &str, error: io::Error) -> io::Error {
         let mut tree = self.tree();
         tree.sites.has_failed = true;

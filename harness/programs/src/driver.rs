@@ -1,5 +1,4 @@
-//! Detects the exits of a *driver*: a program of the user's that carries out Tally's operations on the system under
-//! test.
+//! Detects the exits of a driver.
 //!
 //! A driver runs under a *host* process that restarts it, so the supervisor sees no process end. Instead the host
 //! prints a line for each exit, which this module finds in the output.

@@ -1,8 +1,7 @@
 //! Kills and pauses the user's programs, or makes their disks fail, with proof that it happened and that it is over.
 //!
-//! Each program instance has a supervisor process, which injects a fault and also ends it on time. This module picks
-//! the *victims*, instructs their supervisors, and watches each victim's [`View`], which counts the events that its
-//! supervisor has reported. For example, a kill has happened once `kills` is higher than before the fault.
+//! A supervisor injects a fault and also ends it on time. This module picks the victims, instructs their supervisors,
+//! and watches each victim's [`View`]. For example, a kill has happened once `kills` is higher than before the fault.
 //!
 //! Two faults can choose one victim. A second pause lasts until the later end, and any other second fault of the same
 //! kind is not injected. A kill ends a pause. A stop of a paused process takes effect when the pause ends, and its

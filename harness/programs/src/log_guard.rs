@@ -65,7 +65,6 @@ pub(crate) fn hold_off(assignment: &Assignment) -> Option<File> {
     Some(directory)
 }
 
-/// The guard process.
 pub(crate) fn guard(logs: &Path) -> io::Result<()> {
     while let Ok(token) = child::receive::<String>() {
         tally_secrets::learn_token(&token);

@@ -1,5 +1,5 @@
-//! The messages between Tally and a *supervisor*, the helper process that runs one program or command. Each is a line
-//! of JSON. In the instructions and events, "it" is the supervised program.
+//! The messages between Tally and a supervisor. Each is a line of JSON. In the instructions and events, "it" is the
+//! supervised program.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -43,7 +43,6 @@ pub(crate) enum Assignment {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Config {
     pub(crate) command: CommandLine,
-    /// The data directory.
     pub(crate) data: Option<OsString>,
     /// Whether `data` is to be on a disk that faults can hit.
     pub(crate) breakable_disk: bool,
@@ -83,7 +82,6 @@ pub(crate) enum FaultNotice {
     Over(String),
     /// `undo` succeeded, and `proof` still held after waiting for the given time.
     Outlasted(std::time::Duration),
-    /// An error message.
     Failed(String),
 }
 

@@ -1,7 +1,4 @@
 //! What the supervisor of a program is told about power losses.
-//!
-//! A simulated power loss kills the program and puts its disk into a *crash state*, which decides what becomes of the
-//! writes that were not synced.
 
 use std::time::Duration;
 

@@ -1,8 +1,6 @@
 //! All programs of a trial: starts a supervisor for each, and receives what the supervisors report.
 //!
-//! An *instance* is one running copy of a program, and its *supervisor* is a helper process that starts, signals and
-//! restarts it. One thread per instance applies the supervisor's events to a [`View`], which other threads read or wait
-//! on.
+//! One thread per instance applies the supervisor's events to a [`View`], which other threads read or wait on.
 
 mod state;
 

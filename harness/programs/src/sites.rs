@@ -1,7 +1,4 @@
 //! The file, beside a program's log, that lists the sites of its disk.
-//!
-//! A *site* is a place where a disk fault can be injected: one type of call, on one family of files, in one phase of
-//! the program's life. An example is a sync of `wal/*` during startup.
 
 use std::io;
 use std::path::Path;

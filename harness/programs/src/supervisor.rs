@@ -29,10 +29,8 @@ pub use log::last_lines;
 pub use once::{Exited, run_once};
 pub use program::GRACE;
 
-/// Capacity of the channel for instructions.
 const INSTRUCTION_CAPACITY: usize = 16;
 
-/// Starts a supervisor.
 pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
     if let Some(folder) = log.parent() {
         std::fs::create_dir_all(folder)?;

@@ -1,8 +1,6 @@
 //! Confirms that a simulated power loss happened, and records what each file lost.
 //!
-//! A power loss kills the program and rolls its disk back to a *crash state*: what a real disk could hold afterwards.
-//! It may have a *trigger*, a disk call to wait for, such as the third sync. The trigger *strikes* if that call comes
-//! in time, and *misses* otherwise.
+//! The trigger of a power loss *misses* if its call does not come in time.
 
 use std::time::Duration;
 

@@ -108,7 +108,6 @@ impl fmt::Display for Left {
 pub(crate) struct View {
     /// Whether it was killed for good.
     pub(crate) is_retired: bool,
-    /// Whether its supervisor has exited.
     pub(crate) is_supervisor_gone: bool,
     pub(crate) phase: Phase,
     pub(crate) process: Option<u32>,

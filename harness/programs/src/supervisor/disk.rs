@@ -1,9 +1,8 @@
 //! The disk of a program that a fault will hit. The supervisor serves it, so that it survives restarts of the program and ends with
 //! the supervisor.
 //!
-//! A power loss either happens at once, or is *armed*: it waits for its trigger, a certain disk call, and *strikes*
-//! when the program makes that call. This module also decides whether a disk error explains an exit of the program,
-//! which is then restarted instead of being reported as crashed.
+//! A power loss either happens at once, or is armed and waits for its trigger. This module also decides whether a disk
+//! error explains an exit of the program, which is then restarted instead of being reported as crashed.
 
 use std::path::Path;
 use std::process::{Child, Command};

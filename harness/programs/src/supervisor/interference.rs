@@ -1,7 +1,6 @@
 //! Records how Tally's disk or another process has interfered with a program, for the verdict of its trial.
 //!
-//! *Interference* is behaviour that the program met on Tally's fault-injecting disk and would not have met on a real
-//! one, such as a setuid file that grants no privileges. A failure may then not be the program's fault.
+//! After such interference, a failure may not be the program's fault.
 
 use std::io;
 use std::path::Path;

@@ -14,7 +14,6 @@ use crate::message::Event;
 pub(super) struct Stopping {
     signal: Signal,
     begun: Instant,
-    /// When the grace period ends.
     pub(super) grace_ends: Instant,
     /// How long the program stays down afterwards.
     pub(super) downtime: Duration,
