@@ -1,6 +1,4 @@
 //! A fault: which packets it affects, when they arrive, and what it has counted.
-//!
-//! A *probe* is Tally's own connection attempt to a closed port, which tests whether a fault is in effect.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -16,9 +14,9 @@ use crate::flows::Path;
 const MAX_BACKLOG_TIME: Duration = Duration::from_millis(200);
 /// In bytes: more than TCP's initial window of ten packets.
 const MIN_BACKLOG_BYTES: u64 = 1 << 20;
-/// Flows are hashed by their ports into this many *lanes*. Jitter never reorders the packets of one lane, so each
+/// Flows are hashed by their ports into this many buckets. Jitter never reorders the packets of one bucket, so each
 /// flow stays in order.
-const LANES: usize = 31;
+const BUCKETS: usize = 31;
 
 /// The properties of a slow link; they can be combined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -80,8 +78,8 @@ struct OneWayLink {
     rng: ChaCha8Rng,
     /// When it has sent its backlog.
     busy_until: Duration,
-    /// The latest arrival in each lane.
-    last_arrivals: [Duration; LANES],
+    /// The latest arrival in each bucket.
+    last_arrivals: [Duration; BUCKETS],
 }
 
 /// An active fault.
@@ -154,11 +152,11 @@ impl Fault {
             OneWayLink {
                 rng,
                 busy_until: Duration::ZERO,
-                last_arrivals: [Duration::ZERO; LANES],
+                last_arrivals: [Duration::ZERO; BUCKETS],
             }
         });
-        let lane = usize::from(path.flow.source.port() ^ path.flow.destination.port()) % LANES;
-        let arrival = link.transmit(&one_way, lane, bytes as u64, due);
+        let bucket = usize::from(path.flow.source.port() ^ path.flow.destination.port()) % BUCKETS;
+        let arrival = link.transmit(&one_way, bucket, bytes as u64, due);
         match arrival {
             None => self.count(path, |counts| &mut counts.dropped),
             Some(arrival) if arrival > due => self.count(path, |counts| &mut counts.delayed),
@@ -193,7 +191,7 @@ fn one_way_share(slow: Slow, rule: &Rule, path: Path) -> Slow {
 
 impl OneWayLink {
     /// When a packet of `bytes` that is sent at `now` arrives; none if it is lost or the backlog is full.
-    fn transmit(&mut self, slow: &Slow, lane: usize, bytes: u64, now: Duration) -> Option<Duration> {
+    fn transmit(&mut self, slow: &Slow, bucket: usize, bytes: u64, now: Duration) -> Option<Duration> {
         if self.rng.random::<f64>() < slow.loss {
             return None;
         }
@@ -209,7 +207,7 @@ impl OneWayLink {
         let delay = self
             .rng
             .random_range(slow.delay.saturating_sub(slow.jitter)..=slow.delay + slow.jitter);
-        self.last_arrivals[lane] = self.last_arrivals[lane].max(sent + delay);
-        Some(self.last_arrivals[lane])
+        self.last_arrivals[bucket] = self.last_arrivals[bucket].max(sent + delay);
+        Some(self.last_arrivals[bucket])
     }
 }

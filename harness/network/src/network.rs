@@ -1,6 +1,4 @@
 //! Creates the namespaces, and runs the switch between them on a thread of its own.
-//!
-//! A *wire* is a packet socket through which the switch reads and writes the frames of one node.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

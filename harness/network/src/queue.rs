@@ -1,4 +1,4 @@
-//! The packets that wait in the switch: until they are due, or until a *cut* (a fault that drops all packets) ends.
+//! The packets that wait in the switch: until they are due, or until a cut ends.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

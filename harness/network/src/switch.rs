@@ -1,7 +1,5 @@
 //! The software switch between the nodes: it delivers, delays or drops each packet, or resets its connection, as the
 //! active faults demand. It has no clock, and reaches the nodes only through [`Wires`].
-//!
-//! A *cut* is a fault that drops all packets. A *probe* is Tally's own connection attempt, which tests a link.
 
 #[cfg(test)]
 mod tests;

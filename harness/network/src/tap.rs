@@ -2,8 +2,6 @@
 //!
 //! Netfilter hands the packets from and to some peers to the switch. Its rules belong to a socket of this process, so the kernel
 //! removes them however the process ends. That needs Linux 5.12 and `CAP_NET_ADMIN`, but no netem and no program in the container.
-//!
-//! Such a fault is called a *tap*. The *switch* is the logic that delivers, delays or drops each packet.
 
 mod netfilter;
 mod redirect;

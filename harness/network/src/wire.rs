@@ -1,6 +1,4 @@
-//! The packet sockets, see packet(7), through which the switch reads and writes the frames of a node.
-//!
-//! Such a socket is called a *wire*.
+//! The packet sockets that serve as wires, see packet(7).
 
 use std::io;
 use std::os::fd::{AsRawFd as _, OwnedFd};

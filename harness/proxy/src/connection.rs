@@ -5,7 +5,7 @@ use tokio::sync::watch::Receiver;
 
 use crate::fault::{Direction, NetworkFault};
 use crate::link::{Faults, Link};
-use crate::relay::{Lane, relay};
+use crate::relay::{Flow, relay};
 use crate::upstream::reach;
 
 /// Bytes between the relays of a connection and the part that reads its HTTP.
@@ -33,11 +33,11 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
         let connected = program.insert(reach(link, number).await?);
         link.status.update(|status| status.reached += 1);
         let (from_client, to_client) = client.split();
-        let upstream = Lane {
+        let upstream = Flow {
             upstream: true,
             connection: number,
         };
-        let downstream = Lane {
+        let downstream = Flow {
             upstream: false,
             ..upstream
         };

@@ -1,7 +1,4 @@
 //! The state of one route: its active faults, and what each of them has affected.
-//!
-//! A *route* leads from one listening port of the proxy to one program. *Upstream* is the direction towards the
-//! program.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;

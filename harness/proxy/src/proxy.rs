@@ -1,6 +1,4 @@
 //! Runs the proxy's routes on a thread of their own, and injects faults into them.
-//!
-//! A *route* leads from a listening port to a program. A *link* is a running route, identified by its index.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};

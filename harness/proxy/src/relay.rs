@@ -56,7 +56,7 @@ impl Drop for Buffered<'_> {
 
 /// One direction of one connection.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lane {
+pub(crate) struct Flow {
     /// True for the direction to the program.
     pub(crate) upstream: bool,
     /// The number of the connection on its route.
@@ -82,18 +82,18 @@ enum LinkState {
 }
 
 impl LinkState {
-    fn for_lane(faults: &Faults, lane: Lane) -> Self {
-        if faults.any(|fault| fault.blocks(lane.upstream)) {
+    fn for_flow(faults: &Faults, flow: Flow) -> Self {
+        if faults.any(|fault| fault.blocks(flow.upstream)) {
             return Self::Blocked;
         }
-        match faults.slowdown(lane.upstream) {
-            Some((slowdown, seed)) => Self::Slow(slowdown, Box::new(lane.rng(seed))),
+        match faults.slowdown(flow.upstream) {
+            Some((slowdown, seed)) => Self::Slow(slowdown, Box::new(flow.rng(seed))),
             None => Self::Open,
         }
     }
 }
 
-impl Lane {
+impl Flow {
     /// A random generator for this direction of this connection alone, so that other connections do not affect its draws.
     pub(crate) fn rng(self, seed: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -108,13 +108,13 @@ impl Lane {
 /// If either side is gone.
 pub(crate) async fn relay(
     link: &Link,
-    lane: Lane,
+    flow: Flow,
     mut reader: impl AsyncRead + Unpin,
     mut writer: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
     let mut fault_watch = link.watch_faults();
-    let mut faults = fault_watch.borrow_and_update().holding(lane.upstream);
-    let mut link_state = LinkState::for_lane(&faults, lane);
+    let mut faults = fault_watch.borrow_and_update().holding(flow.upstream);
+    let mut link_state = LinkState::for_flow(&faults, flow);
     let mut held: VecDeque<Chunk> = VecDeque::new();
     let mut buffered = Buffered {
         bytes: 0,
@@ -137,13 +137,13 @@ pub(crate) async fn relay(
                 if changed.is_err() {
                     return Ok(());
                 }
-                let previous_faults = std::mem::replace(&mut faults, fault_watch.borrow_and_update().holding(lane.upstream));
-                let is_lane_unchanged = previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty();
-                if is_lane_unchanged {
+                let previous_faults = std::mem::replace(&mut faults, fault_watch.borrow_and_update().holding(flow.upstream));
+                let is_flow_unchanged = previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty();
+                if is_flow_unchanged {
                     continue;
                 }
 
-                link_state = LinkState::for_lane(&faults, lane);
+                link_state = LinkState::for_flow(&faults, flow);
                 last_arrival = 0;
                 // Buffered bytes are delivered now, or held until the blackhole is over.
                 let due = if matches!(link_state, LinkState::Blocked) { NEVER } else { link.now() };
@@ -178,12 +178,12 @@ pub(crate) async fn relay(
                         continue;
                     }
                     LinkState::Open => now,
-                    LinkState::Slow(slowdown, rng) => link.schedule_arrival(slowdown, lane.upstream, (now, length), &mut last_arrival, &mut **rng),
+                    LinkState::Slow(slowdown, rng) => link.schedule_arrival(slowdown, flow.upstream, (now, length), &mut last_arrival, &mut **rng),
                     LinkState::Blocked => NEVER,
                 };
 
                 if due > now {
-                    faults.record_affected(lane.connection, length);
+                    faults.record_affected(flow.connection, length);
                 }
                 buffered.add(length);
                 held.push_back(Chunk { read_at: now, due, bytes: buffer[..length].to_vec(), held_by: faults.clone() });

@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::fault::NetworkFault;
 use crate::link::{Faults, Link};
-use crate::relay::Lane;
+use crate::relay::Flow;
 use crate::route::socket;
 
 /// How long one address of the program may take to be reached.
@@ -60,12 +60,12 @@ async fn delay_handshake(link: &Link, connection_number: u64) -> Faults {
 
     // The seed is inverted so that these draws differ from those for the data of the connection.
     let [syn_nanos, syn_ack_nanos] = [true, false].map(|upstream| {
-        let lane = Lane {
+        let flow = Flow {
             upstream,
             connection: connection_number,
         };
         faults.slowdown(upstream).map_or(0, |(slowdown, seed)| {
-            slowdown.handshake_transit_time(&mut lane.rng(!seed))
+            slowdown.handshake_transit_time(&mut flow.rng(!seed))
         })
     });
     let handshake_nanos = syn_nanos.saturating_add(syn_ack_nanos);
