@@ -1,8 +1,4 @@
 //! The `Deployment` of a service in containers: waits until the nodes are ready, watches them, and reports crashes.
-//!
-//! A node is one container of the service, identified by its index. The engine is Docker or Kubernetes. A node agent is
-//! Tally's helper process on a container's machine. If this host cannot dial a node directly, the agent relays the
-//! connection, which is called a tunnel.
 
 mod injector;
 

@@ -1,7 +1,7 @@
 //! The `Engine` for Docker: finds, signals, pauses and restarts the containers of a Compose project, or a single
 //! container.
 //!
-//! The `Watch` tracks the containers' state. The `Guard` is a separate process that cleans up even if Tally is killed.
+//! The `Watch` tracks the containers' state, and the `Guard` cleans up.
 
 mod guard;
 mod layer;

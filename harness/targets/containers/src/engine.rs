@@ -1,7 +1,4 @@
-//! The interface to an engine, the system that runs the containers: Docker or Kubernetes.
-//!
-//! A node is one member of the service under test, and keeps its index when its container is replaced. A node agent is
-//! Tally's helper process on a container's machine. It does what the engine cannot, such as network faults.
+//! The interface to an engine, and what it reports of each node's container.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

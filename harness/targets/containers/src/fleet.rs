@@ -1,7 +1,6 @@
-//! The shared state of a trial's containers: the engine that runs them (Docker or Kubernetes), their node agents, and
-//! what faults have done to each.
+//! The shared state of a trial's containers: the engine that runs them, their node agents, and what faults have done to
+//! each.
 //!
-//! A node agent is Tally's helper process on a container's machine. An incarnation identifies one start of a container.
 //! Nodes are indices into `names`.
 
 use std::collections::BTreeMap;

@@ -1,8 +1,7 @@
 //! Forwards a fixed port on loopback to a port of a container, whose address may change when it restarts.
 //!
-//! The relay connects directly if it can, and otherwise through a tunnel of the node agent, Tally's helper on the
-//! container's machine. While the container does not accept connections, the local port is closed too, so that clients
-//! are refused.
+//! The relay connects directly if it can, and otherwise through a tunnel. While the container does not accept
+//! connections, the local port is closed too, so that clients are refused.
 //!
 //! The address of a container that is gone can be given to any other. So a node is dialled only while its container
 //! runs, and a dial under way is given up when a fault is about to kill or delete the node, or when its pod is being

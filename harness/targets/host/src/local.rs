@@ -31,7 +31,6 @@ pub struct LocalService<'a> {
     pub(crate) routes: ProxiedRoutes,
     /// The addresses of the nodes that have a URL.
     pub(crate) node_addresses: listed::Addresses,
-    /// The commands of command-based faults.
     pub(crate) commands: Vec<PreparedCommands>,
 }
 

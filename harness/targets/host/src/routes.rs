@@ -3,8 +3,6 @@
 //! With namespaces, a switch forwards the packets between the nodes, and the proxy relays only what enters or leaves them: the load,
 //! probes, and connections to dependencies. It also relays those to a port whose HTTP requests a fault affects. Without
 //! namespaces, a client is given the port of a proxy instead of the server's.
-//!
-//! A link is the traffic from one client to one port of a node. A route is the proxy's listener for one link.
 
 use std::collections::BTreeMap;
 use std::io;

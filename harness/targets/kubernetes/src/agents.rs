@@ -1,5 +1,5 @@
-//! Starts Tally's helper processes in the cluster. A load agent sends load from inside it. A node agent relays
-//! connections to pods and, if it is privileged, injects process and network faults on its machine.
+//! Starts Tally's agents in the cluster. A load agent sends load from inside it. A node agent relays connections to
+//! pods and, if it is privileged, injects process and network faults on its machine.
 //!
 //! An agent exits when its input ends, so the cluster removes it even if Tally is killed. Each has a Job of its own,
 //! because a Job that loses a pod either ends its other pods or starts a new one.

@@ -1,4 +1,4 @@
-//! Reads and writes what scales a workload: a HorizontalPodAutoscaler, or a ScaledObject of KEDA, which makes one.
+//! Reads and writes the autoscaler of a workload, of either kind.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +22,6 @@ const WRITE_ATTEMPTS: u32 = 8;
 /// The HTTP status of a write to an object that has changed since it was read.
 const CONFLICT: u16 = 409;
 
-/// A kind of autoscaler.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Kind {
     #[default]

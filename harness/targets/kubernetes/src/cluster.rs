@@ -19,10 +19,10 @@ use tokio::task::AbortHandle;
 use crate::agents::{Agents, NodeAgents};
 use crate::change::Change;
 use crate::confirm::ConfirmedWatch;
-use crate::lanes::Lanes;
 use crate::lock::LeaseLock;
 use crate::permissions::{self, Permission};
 use crate::restore::{self, RestoreRecord, Undo};
+use crate::roster::Roster;
 use crate::server::Server;
 use crate::view::View;
 use crate::watch::{self, PodOwners};
@@ -46,7 +46,7 @@ pub(crate) struct Cluster {
     /// The Kubernetes nodes that a fault may kill.
     pub(crate) killable_machines: Vec<String>,
     /// Which pod currently stands for each named node of the experiment.
-    lanes: Arc<Mutex<Lanes>>,
+    roster: Arc<Mutex<Roster>>,
     held: Mutex<Held>,
     pub(crate) server: Server,
 }
@@ -87,7 +87,7 @@ impl Cluster {
             view: Arc::default(),
             agents,
             killable_machines: Vec::new(),
-            lanes: Arc::default(),
+            roster: Arc::default(),
             held: Mutex::default(),
             server,
         })
@@ -137,12 +137,12 @@ impl Cluster {
         let api = self.pods();
         let connects_to_pods = !names.is_empty();
         let watch = ConfirmedWatch::new(connects_to_pods, move || watch_objects(api.clone(), &labels));
-        *self.lanes() = Lanes::new(names, port);
+        *self.roster() = Roster::new(names, port);
         self.server.spawn_address_check(watch::report_pods(
             watch,
             owners,
             Arc::clone(&self.view),
-            Arc::clone(&self.lanes),
+            Arc::clone(&self.roster),
         ));
 
         self.view
@@ -154,11 +154,11 @@ impl Cluster {
                     "the pods of {name} were not listed within {FIRST_LIST_TIMEOUT:?}"
                 ))
             })?;
-        self.lanes().check_faults(&self.faults)
+        self.roster().check_faults(&self.faults)
     }
 
-    pub(crate) fn lanes(&self) -> MutexGuard<'_, Lanes> {
-        self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn roster(&self) -> MutexGuard<'_, Roster> {
+        self.roster.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {

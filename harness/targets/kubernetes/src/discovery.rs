@@ -1,5 +1,5 @@
-//! Finds a workload (a Deployment or StatefulSet), its Service, its autoscaler and its nodes. Refuses an experiment
-//! that cannot run on them, before anything is changed.
+//! Finds a workload, its Service, its autoscaler and its nodes. Refuses an experiment that cannot run on them, before
+//! anything is changed.
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;

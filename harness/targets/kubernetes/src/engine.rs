@@ -1,6 +1,5 @@
 //! Implements the `Engine` of `tally-container-target` for pods. That crate connects to containers and injects process
-//! and network faults through a node agent, Tally's helper process on a machine. The `sandbox` of an `Instance` is its
-//! pod's uid.
+//! and network faults through a node agent. The `sandbox` of an `Instance` is its pod's uid.
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::{Command, Output};
@@ -44,7 +43,7 @@ impl Pods {
     }
 
     fn kubectl(&self, verb: &str, instance: &Instance, flags: &[&str]) -> Command {
-        let container = self.cluster.lanes().container_of(instance);
+        let container = self.cluster.roster().container_of(instance);
         let mut command = self
             .cluster
             .server
@@ -59,8 +58,8 @@ impl Pods {
 impl Engine for Pods {
     fn instance(&self, node: usize) -> Instance {
         let mut instance = match &self.only_uid {
-            Some(uid) => self.cluster.lanes().pod(uid),
-            None => self.cluster.lanes().instance(node),
+            Some(uid) => self.cluster.roster().pod(uid),
+            None => self.cluster.roster().instance(node),
         };
 
         // Only privileged agents run on each machine. Otherwise one agent serves all pods, under an empty machine name.
@@ -73,7 +72,7 @@ impl Engine for Pods {
     }
 
     fn check(&self) -> Result<(), String> {
-        self.cluster.lanes().check_pod_count()
+        self.cluster.roster().check_pod_count()
     }
 
     fn lost(&self) -> Option<String> {

@@ -92,7 +92,7 @@ impl Fault for InPod<'_, '_> {
         })?;
 
         let engine = Box::new(Pods::only(cluster, &self.victim.uid));
-        let port = cluster.lanes().port;
+        let port = cluster.roster().port;
         let fault = self
             .faults
             .replicas
@@ -116,7 +116,7 @@ impl Fault for InPod<'_, '_> {
         let recovery = self.fault()?.confirm_recovery();
         let PodState { uid, name, .. } = &self.victim;
         // `sandbox` holds the pod's uid, and is empty for a pod that no longer exists.
-        let is_pod_gone = self.faults.cluster.lanes().pod(uid).sandbox.is_empty();
+        let is_pod_gone = self.faults.cluster.roster().pod(uid).sandbox.is_empty();
         if is_pod_gone {
             return Ok(self.injection.recovery(format!("pod {name} is gone")));
         }

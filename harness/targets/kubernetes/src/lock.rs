@@ -1,7 +1,4 @@
-//! Locks a workload against other runs of Tally with a Kubernetes Lease.
-//!
-//! Annotations of the Lease, called notes here, say how to restore the workload. They are written before anything is
-//! changed, so that the next run can undo the changes of a run that was killed.
+//! Locks a workload against other runs of Tally with a Kubernetes Lease, and keeps the notes in it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +22,6 @@ use crate::server::Server;
 
 /// A holder that has not renewed its Lease for this long is considered dead.
 const LEASE_DURATION: Duration = Duration::from_secs(30);
-/// Interval between two renewals.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The annotation with what has to be restored; the API server takes 256 KiB of annotations.
 const RESTORE_ANNOTATION: &str = "tally.dev/put-back";

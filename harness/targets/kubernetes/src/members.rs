@@ -24,13 +24,13 @@ pub(crate) fn start<'a>(
     trial: &'a Trial<'a>,
 ) -> Result<Box<dyn Deployment + 'a>, TrialError> {
     let balancer = find(&mut cluster, service, &|notice| trial.step(notice))?;
-    let specs: Vec<_> = cluster.lanes().pods().map(|pod| json!(pod)).collect();
+    let specs: Vec<_> = cluster.roster().pods().map(|pod| json!(pod)).collect();
     secrets::register(&cluster, &specs, trial);
     trial.step(&format!(
         "{} on {}: {}",
         cluster.workload.object,
         cluster.server.context,
-        cluster.lanes()
+        cluster.roster()
     ));
     cluster.agents.prepare(&cluster.server, trial)?;
 
@@ -87,7 +87,7 @@ pub(crate) fn find(
     )?;
     let actual_count = spec["replicas"]
         .as_u64()
-        .map_or(cluster.lanes().count(), |replicas| replicas as usize);
+        .map_or(cluster.roster().count(), |replicas| replicas as usize);
     if actual_count != declared_count {
         return Err(TrialError::input(
             format!("{name} has {actual_count} pod(s), and [target] says `pods = {declared_count}`"),
@@ -95,7 +95,7 @@ pub(crate) fn find(
         ));
     }
 
-    let pods: Vec<Value> = cluster.lanes().pods().map(|pod| json!(pod)).collect();
+    let pods: Vec<Value> = cluster.roster().pods().map(|pod| json!(pod)).collect();
     if cluster.faults.contains(&Primitive::Pod(PodFault::Rollout)) {
         discovery::check_rollout(&spec)?;
     }

@@ -5,7 +5,6 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::Value;
 use tally_history::PodState;
 
-/// The IP addresses of a pod.
 pub(crate) fn addresses(pod: &Pod) -> Vec<std::net::IpAddr> {
     let all = pod
         .status

@@ -15,7 +15,6 @@ use tally_kubernetes::{Access, call_with_timeout, connect, connect_without_retri
 use tally_trial::TrialError;
 use tokio::runtime::Runtime;
 
-/// A connection to the API server.
 pub(crate) struct Server {
     pub(crate) context: String,
     pub(crate) client: Client,
@@ -127,7 +126,6 @@ impl Server {
         Api::namespaced_with(self.client_without_retries.clone(), namespace, &resource)
     }
 
-    /// The autoscalers of a namespace.
     pub(crate) fn autoscalers(&self, namespace: &str) -> Api<DynamicObject> {
         let kind = [
             "autoscaling",

@@ -76,7 +76,7 @@ impl Running<'_> {
     /// Saves the logs of a few pods, those that exited last first.
     fn save_logs(&self) {
         let cluster = &self.workload.cluster;
-        let mut pods = cluster.lanes().all();
+        let mut pods = cluster.roster().all();
         // The kubelet of a lost node would keep the call waiting.
         pods.retain(|pod| !pod.is_leaving && pod.started.is_some());
         pods.sort_by_key(|pod| std::cmp::Reverse(pod.last_exit.map(|exit| exit.at)));
@@ -139,7 +139,7 @@ impl Deployment for Running<'_> {
     }
 
     fn sample(&self, sample: Sample, _peaks: &mut Memory) -> Option<Sample> {
-        let pods = self.workload.cluster.lanes().all();
+        let pods = self.workload.cluster.roster().all();
         for pod in &pods {
             self.lifecycles.observe(&pod.name, pod);
         }

@@ -36,7 +36,6 @@ pub(crate) struct WorkloadState {
     pub(crate) pending_size: Option<u32>,
     /// When a pod last came, went or changed.
     last_pod_change: Option<Instant>,
-    /// Whether pods were listed yet.
     pub(crate) are_pods_listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
     pub(crate) holds: Holds<String>,

@@ -1,10 +1,9 @@
 //! Watches the workload, its pods and its autoscaler.
 //!
 //! Each `report_*` function is a loop that runs as a background task. It turns the changes of one kind of object into
-//! facts for the `View`, which holds the workload's current state.
+//! facts for the `View`.
 //!
-//! An autoscaler's *pressure* is the highest ratio of one of its metrics to that metric's target: 1.5 for 90 % of CPU
-//! with a target of 60 %. A *rise* is a status whose pressure is above 1 when that of the previous status was not.
+//! A *rise* is a status whose pressure is above 1 when that of the previous status was not.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -25,9 +24,9 @@ use tally_history::{HpaCondition, WorkloadFact};
 use tally_kubernetes::{Change, Objects, watch_named, watch_objects};
 
 use crate::confirm::ConfirmedWatch;
-use crate::lanes::Lanes;
 use crate::pods::{has_ended, state};
 use crate::pressure::pressure;
+use crate::roster::Roster;
 use crate::view::View;
 
 /// Reports how many pods are desired, existing and ready, until dropped.
@@ -197,13 +196,13 @@ impl PodOwners {
     }
 }
 
-/// Reports the workload's pods to `view`, and to `node_lanes`, which tracks which pod currently acts as which node
+/// Reports the workload's pods to `view`, and to `roster`, which tracks which pod currently acts as which node
 /// of the experiment. Returns only when the watch fails, with the reason.
 pub(crate) async fn report_pods(
     mut watch: ConfirmedWatch<impl Fn() -> Objects<Pod>>,
     mut owners: PodOwners,
     view: Arc<View>,
-    node_lanes: Arc<Mutex<Lanes>>,
+    roster: Arc<Mutex<Roster>>,
 ) -> String {
     loop {
         let changes = match watch.next().await {
@@ -235,7 +234,7 @@ pub(crate) async fn report_pods(
             workload_changes.push(change);
         }
 
-        node_lanes
+        roster
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .apply(workload_changes);

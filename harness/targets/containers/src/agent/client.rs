@@ -1,5 +1,5 @@
-//! The client of a node agent, Tally's helper process that injects faults on the containers' machine. It sends calls
-//! and heartbeats over the agent's standard streams, and notices when that connection breaks or stalls.
+//! The client of a node agent. It sends calls and heartbeats over the agent's standard streams, and notices when that
+//! connection breaks or stalls.
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::{Command, Stdio};

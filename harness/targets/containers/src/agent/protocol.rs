@@ -1,7 +1,5 @@
 //! The protocol between Tally and a node agent. Each call is one HTTP/2 stream, with JSON in a header of its request and of its
 //! response. After a `Dial`, the two bodies carry the bytes of the TCP connection.
-//!
-//! A sandbox is the container or pod that owns a network namespace. A tap applies a network fault to the packets in one.
 
 use std::error::Error;
 use std::future::poll_fn;

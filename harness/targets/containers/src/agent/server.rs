@@ -1,8 +1,5 @@
-//! The node agent: Tally's helper process on the containers' machine. It carries out the calls that arrive on its
-//! standard input, and ends every fault before it exits.
-//!
-//! A sandbox is the container or pod that owns a network namespace. A tap applies a fault to the packets in such a
-//! namespace, and an interceptor is an HTTP proxy inside it.
+//! The server of a node agent. It carries out the calls that arrive on its standard input, and ends every fault before
+//! it exits.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

@@ -1,5 +1,5 @@
 //! Finds the Compose projects that earlier trials have left in Docker. That happens when Tally dies together with its
-//! clean-up process (the guard), as in a cancelled CI job or a reboot.
+//! guard, as in a cancelled CI job or a reboot.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

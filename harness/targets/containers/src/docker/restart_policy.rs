@@ -1,7 +1,5 @@
 //! Applies the restart policies of a trial in Docker's place. Docker would also apply them when it starts, after a reboot for
 //! example, and so bring back a trial whose Tally is long gone. The rules are those of its `restartmanager`.
-//!
-//! An incarnation identifies one start of a container.
 
 use std::time::{Duration, Instant};
 

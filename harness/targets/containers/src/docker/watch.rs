@@ -1,7 +1,6 @@
 //! Keeps track of a target's containers: Docker's events say when to inspect them again.
 //!
-//! It also applies the restart policies that Tally has taken over from Docker. An incarnation identifies one start of a
-//! container.
+//! It also applies the restart policies that Tally has taken over from Docker.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read};

@@ -1,7 +1,7 @@
 //! The Kubernetes faults `rollout` and `node-kill`. The engine carries them out. This wrapper records which pods they
 //! replace, so that those restarts are not blamed on the service.
 //!
-//! Here a node is a pod of the service. A Kubernetes node, which `node-kill` kills, is called a machine.
+//! Despite its name, `node-kill` kills a machine.
 
 use tally_core::{Fault, FaultError, HoldKind, Injection, PodFault};
 use tally_history::{Effect, FaultScope, Victim};

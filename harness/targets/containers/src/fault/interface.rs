@@ -1,7 +1,6 @@
 //! A network fault on all traffic of one pod, whoever is at the other end.
 //!
-//! The node agent, Tally's helper on the pod's machine, applies it with a tap: packet rules in the pod's network
-//! namespace.
+//! The node agent applies it with a tap.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;

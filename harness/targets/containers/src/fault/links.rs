@@ -1,7 +1,7 @@
 //! Network faults between containers: which tap goes where, also after a node has restarted.
 //!
-//! A tap applies the fault's rules to the packets in one container's network; a node agent runs it. Rules name their parties by
-//! index: first the nodes, then the API server, then the pods that send the load.
+//! A node agent runs each tap. Rules name their parties by index: first the nodes, then the API server, then the pods
+//! that send the load.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

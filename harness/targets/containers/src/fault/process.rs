@@ -3,8 +3,7 @@
 //! Each fault has four steps: disrupt the victims, wait until they are down, release them, and wait until they are
 //! ready. A step may return evidence, a phrase for the report that says what was observed.
 //!
-//! The engine (Docker or Kubernetes) acts where it can; otherwise the node agent does, Tally's helper process on the
-//! victim's machine. An incarnation identifies one start of a container.
+//! The engine acts where it can; otherwise the node agent does.
 
 use std::time::{Duration, Instant};
 

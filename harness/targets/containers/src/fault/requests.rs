@@ -1,8 +1,7 @@
 //! Injects faults into the HTTP requests between containers.
 //!
-//! Each node that such a fault may hit gets an interceptor: a proxy in its network namespace, which Tally's node agent
-//! runs. Interceptors are opened before the load begins, because an open connection cannot be diverted, and again after
-//! a node restarts. A link is the traffic from one node to one port of another.
+//! Each node that such a fault may hit gets an interceptor. Interceptors are opened before the load begins, because an
+//! open connection cannot be diverted, and again after a node restarts.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

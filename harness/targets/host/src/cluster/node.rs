@@ -1,5 +1,5 @@
-//! One node (a process of the service) with the templates in its command, environment and files expanded, and the
-//! preparation of its data directory.
+//! One node, with the templates in its command, environment and files expanded, and the preparation of its data
+//! directory.
 
 use std::fs::File;
 use std::io::{self, Write as _};

@@ -1,8 +1,7 @@
 //! Injects a network fault, and collects evidence that it took effect and that it ended.
 //!
-//! A link is the traffic from a client (a node, or the load) to a node's port. A fault has up to two parts. Tally's TCP
-//! proxy affects the links that it relays, each of which is a route. A `PacketFault` affects the packets between
-//! network namespaces, in Tally's virtual switch or inside containers.
+//! A fault has up to two parts. Tally's TCP proxy affects the links that it relays. A `PacketFault` affects the packets
+//! between network namespaces, in Tally's virtual switch or inside containers.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;

@@ -1,6 +1,5 @@
 //! The `http` fault, which delays requests between nodes or answers them with a status, and the evidence that it did. A
-//! proxy carries it out, in this process or in a container. A link is the traffic from one client to one port of a
-//! node.
+//! proxy carries it out, in this process or in a container.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,6 @@
 //! Which pod is which node. A replacement takes the node of the pod that it replaces.
 //!
-//! A node here is a named member of the service in the experiment, not a machine. Its lane is the slot that successive pods
-//! fill.
+//! A node here is a named node of the experiment, not a machine.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,7 +19,7 @@ use crate::pods;
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 #[derive(Debug, Default)]
-pub(crate) struct Lanes {
+pub(crate) struct Roster {
     /// The name of each node, in the order of `instances`.
     names: Vec<String>,
     /// The port that receives the load; 0 if that is not known.
@@ -31,7 +30,7 @@ pub(crate) struct Lanes {
     pods: BTreeMap<String, Pod>,
 }
 
-impl Lanes {
+impl Roster {
     pub(crate) fn new(names: Vec<String>, port: u16) -> Self {
         Self {
             instances: vec![Instance::default(); names.len()],
@@ -177,7 +176,7 @@ impl Lanes {
     }
 }
 
-impl fmt::Display for Lanes {
+impl fmt::Display for Roster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = self
             .names
@@ -360,17 +359,17 @@ mod tests {
 
     #[test]
     fn a_replacement_takes_the_node_of_its_name_or_else_a_free_one() {
-        let mut lanes = Lanes::new(["n-0", "n-1", "n-2"].map(str::to_owned).into(), 1);
-        lanes.apply(
+        let mut roster = Roster::new(["n-0", "n-1", "n-2"].map(str::to_owned).into(), 1);
+        roster.apply(
             [pod("a", "3"), pod("b", "2"), pod("c", "1")]
                 .map(Change::Applied)
                 .into(),
         );
-        lanes.apply([pod("a", "3"), pod("c", "1")].map(Change::Deleted).into());
-        lanes.apply([pod("c", "4"), pod("x", "5")].map(Change::Applied).into());
-        assert_eq!(lanes.to_string(), "n-0 is x, n-1 is b, n-2 is c");
-        assert_eq!(lanes.check_pod_count(), Ok(()));
-        lanes.apply(vec![Change::Applied(pod("y", "6"))]);
-        assert!(lanes.check_pod_count().is_err());
+        roster.apply([pod("a", "3"), pod("c", "1")].map(Change::Deleted).into());
+        roster.apply([pod("c", "4"), pod("x", "5")].map(Change::Applied).into());
+        assert_eq!(roster.to_string(), "n-0 is x, n-1 is b, n-2 is c");
+        assert_eq!(roster.check_pod_count(), Ok(()));
+        roster.apply(vec![Change::Applied(pod("y", "6"))]);
+        assert!(roster.check_pod_count().is_err());
     }
 }
