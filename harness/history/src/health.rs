@@ -2,7 +2,7 @@
 //!
 //! `docs/reference/recovery.md` has the promise to users, and `harness/runner/src/run/verdicts/laws.rs` the laws.
 //!
-//! A *lane* is a set of requests that is judged on its own: a whole load, one of its steps, or its requests to one
+//! A *group* is a set of requests that is judged on its own: a whole load, one of its steps, or its requests to one
 //! node. Its history is divided into *periods* that do not overlap, so an outage is observed only once. `detect` finds
 //! the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge` holds each
 //! outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected of.
@@ -23,7 +23,7 @@ use std::ops::RangeBounds;
 use std::time::Duration;
 
 use self::standard::{Standard, baseline};
-use self::timeline::{Lane, Slot};
+use self::timeline::{RequestGroup, Slot};
 use crate::outage::Outage;
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
@@ -118,19 +118,19 @@ impl Period {
     }
 }
 
-/// The requests of a lane, with the thresholds by which they are judged.
+/// The requests of a group, with the thresholds by which they are judged.
 #[derive(Clone, Copy, Debug)]
-struct JudgedLane<'a> {
-    lane: Lane,
+struct JudgedGroup<'a> {
+    group: RequestGroup,
     slots: &'a [Slot],
     standard: Standard,
     /// Whether it is a step that need not be reached.
     is_optional: bool,
-    /// Whether each node of its load has a lane, and so a deadline, of its own.
+    /// Whether each node of its load has a group, and so a deadline, of its own.
     are_nodes_judged: bool,
 }
 
-impl JudgedLane<'_> {
+impl JudgedGroup<'_> {
     /// How many of the requests that were `sent` in that time failed, and how many succeeded.
     fn failed_and_served(&self, sent: impl RangeBounds<TrialTime>) -> (u64, u64) {
         let slots = self
@@ -182,8 +182,8 @@ impl Timeline {
         faults
     }
 
-    /// The lanes of each load, the whole load first. A lane that never succeeds has no outage that could end.
-    fn lanes(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedLane<'_>>)> + use<'_> {
+    /// The groups of each load, the whole load first. A group that never succeeds has no outage that could end.
+    fn groups(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedGroup<'_>>)> + use<'_> {
         let begins = faults.iter().filter_map(|fault| Some(fault.excused()?.from));
         let before_faults = Window {
             from: self.promises.measure.from,
@@ -193,45 +193,45 @@ impl Timeline {
             || faults.iter().any(|fault| !fault.aftermath.retired.is_empty());
 
         self.loads.keys().filter_map(move |&load| {
-            let judged = self.lanes_of_load(load, before_faults, clients_move);
+            let judged = self.groups_of_load(load, before_faults, clients_move);
             (!judged.is_empty()).then_some((load, judged))
         })
     }
 
-    /// The lanes of one load with their thresholds, the whole load first. If `clients_move` between nodes, because of
+    /// The groups of one load with their thresholds, the whole load first. If `clients_move` between nodes, because of
     /// shards or a removed node, no node is judged on its own.
-    fn lanes_of_load(&self, load: u16, before_faults: Window, clients_move: bool) -> Vec<JudgedLane<'_>> {
-        let lanes = &self.loads[&load];
+    fn groups_of_load(&self, load: u16, before_faults: Window, clients_move: bool) -> Vec<JudgedGroup<'_>> {
+        let groups = &self.loads[&load];
         let promises = self.promises.of_load(load);
         // If a node served nothing before the faults, only the holders of some role serve, and a fault may move that role.
-        let has_roles = lanes.iter().any(|(lane, slots)| {
-            matches!(lane, Lane::Node(_))
+        let has_roles = groups.iter().any(|(group, slots)| {
+            matches!(group, RequestGroup::Node(_))
                 && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
         });
 
         let are_nodes_judged =
-            !clients_move && !has_roles && lanes.keys().any(|lane| matches!(lane, Lane::Node(_)));
+            !clients_move && !has_roles && groups.keys().any(|group| matches!(group, RequestGroup::Node(_)));
 
         let count = |slots: &[Slot]| -> f64 {
             let counts = slots.iter().map(|slot| f64::from(slot.served + slot.failed));
             counts.sum()
         };
-        // `Lane::Whole` sorts first.
-        let mut judged: Vec<JudgedLane<'_>> = Vec::new();
-        for (&lane, slots) in lanes
+        // `RequestGroup::Whole` sorts first.
+        let mut judged: Vec<JudgedGroup<'_>> = Vec::new();
+        for (&group, slots) in groups
             .iter()
             .filter(|(_, slots)| slots.iter().any(|slot| slot.served > 0))
         {
-            if matches!(lane, Lane::Node(_)) && !are_nodes_judged {
+            if matches!(group, RequestGroup::Node(_)) && !are_nodes_judged {
                 continue;
             }
-            let share = count(slots) / count(&lanes[&Lane::Whole]);
-            let standard = Standard::new((lane, share), slots, before_faults, &promises);
+            let share = count(slots) / count(&groups[&RequestGroup::Whole]);
+            let standard = Standard::new((group, share), slots, before_faults, &promises);
             let contract = self.contract.loads.get(usize::from(load));
-            let is_optional = matches!(lane, Lane::Step(step)
+            let is_optional = matches!(group, RequestGroup::Step(step)
                 if contract.is_some_and(|load| load.optional_steps.contains(&step)));
-            judged.push(JudgedLane {
-                lane,
+            judged.push(JudgedGroup {
+                group,
                 slots,
                 standard,
                 is_optional,
@@ -242,24 +242,24 @@ impl Timeline {
     }
 
     /// `LOAD` or `LOAD.STEP`, as expectations select them.
-    fn name(&self, load: u16, lane: Lane) -> String {
+    fn name(&self, load: u16, group: RequestGroup) -> String {
         let Some(load) = self.contract.loads.get(usize::from(load)) else {
             return String::new();
         };
-        match lane {
-            Lane::Step(step) if let Some(step) = load.steps.get(usize::from(step)) => {
+        match group {
+            RequestGroup::Step(step) if let Some(step) = load.steps.get(usize::from(step)) => {
                 format!("{}.{step}", load.name)
             }
             _ => load.name.clone(),
         }
     }
 
-    /// The lane as messages name it.
-    fn describe(&self, load: u16, lane: Lane) -> String {
-        let name = self.name(load, lane);
-        match lane {
+    /// The group as messages name it.
+    fn describe(&self, load: u16, group: RequestGroup) -> String {
+        let name = self.name(load, group);
+        match group {
             _ if name.is_empty() => "the service".to_owned(),
-            Lane::Node(node) if let Some(node) = self.contract.nodes.get(usize::from(node)) => {
+            RequestGroup::Node(node) if let Some(node) = self.contract.nodes.get(usize::from(node)) => {
                 format!("`{name}` on {node}")
             }
             _ => format!("`{name}`"),

@@ -23,7 +23,8 @@ pub enum Lapse {
 pub struct Outage {
     /// The loads, steps, nodes and read-backs that had it, as messages name them. The first is the one that fared worst,
     /// and the other fields describe that one.
-    pub lanes: Vec<String>,
+    #[serde(rename = "lanes")]
+    pub groups: Vec<String>,
     /// When its first failed request was sent.
     pub began: TrialTime,
     /// When its last failed request was sent.

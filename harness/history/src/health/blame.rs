@@ -1,28 +1,28 @@
-//! Follows a lane through the trial: which faults may have caused its bad requests, and which of those are one outage.
+//! Follows a group through the trial: which faults may have caused its bad requests, and which of those are one outage.
 //!
-//! A fault is a *suspect* from its start. It is *cleared* if the lane was working under it when the next fault began.
+//! A fault is a *suspect* from its start. It is *cleared* if the group was working under it when the next fault began.
 //!
 //! That takes 1 s and three requests. A cleared fault still answers for a new outage that begins more than 2 s after
 //! the deadline of the others. Unless it only slows something down, it is also a suspect of one that begins more than
 //! 2 s after their start or end.
 //!
-//! An outage is *delayed* if it begins under a fault after the lane has worked under it for 2 s. An outage counts
+//! An outage is *delayed* if it begins under a fault after the group has worked under it for 2 s. An outage counts
 //! towards the time to recover of its suspects, and of the faults that begin while it lasts.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use super::detect::{BadRequests, Quiet, Stretch, Symptom};
-use super::timeline::Lane;
-use super::{Fault, JudgedLane, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
+use super::timeline::RequestGroup;
+use super::{Fault, JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
 use crate::time::TrialTime;
 
-/// Fewer successes do not show that a lane was working.
+/// Fewer successes do not show that a group was working.
 const MIN_SUCCESSES: u64 = 3;
 /// Successes before an outage are taken for luck, unless the outage would have spared them all less often than this.
 const MAX_CHANCE_OF_LUCK: f64 = 0.001;
 
-/// How a lane fared in one period.
+/// How a group fared in one period.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Course {
     pub(super) period: Period,
@@ -82,8 +82,8 @@ impl Fault {
     }
 }
 
-impl JudgedLane<'_> {
-    /// Its courses from the first of `faults` on. `load` is the lane of the whole load.
+impl JudgedGroup<'_> {
+    /// Its courses from the first of `faults` on. `load` is the group of the whole load.
     pub(super) fn courses(&self, load: &Self, faults: &[Fault], symptom: Symptom) -> Vec<Course> {
         let observe = |period| self.observe(load, period, symptom);
         let mut courses: Vec<Course> = Vec::new();
@@ -103,7 +103,7 @@ impl JudgedLane<'_> {
             let until = faults.get(index + 1).map_or(TrialTime::NEVER, |next| next.begin);
             let mut period = Period::opened_by(fault, until).blaming(&suspects);
 
-            // Once the lane has kept the deadline, a new outage is that of the faults that are still in effect.
+            // Once the group has kept the deadline, a new outage is that of the faults that are still in effect.
             let handover = period.deadline + SETTLING_TIME;
             if handover < until.min(load.last_sent()) && cleared.iter().any(|other| other.deadline > handover)
             {
@@ -166,8 +166,8 @@ impl JudgedLane<'_> {
         was_held_up || self.has_served(last_change..bad.first_sent, SETTLING_TIME)
     }
 
-    /// Whether the outage of `course` began under its suspects after the lane had worked under them. A fault can take a
-    /// while to harm, but nothing then shows that it did.
+    /// Whether the outage of `course` began under its suspects after the group had worked under them. A fault can take
+    /// a while to harm, but nothing then shows that it did.
     pub(super) fn is_delayed(&self, course: &Course) -> bool {
         let (Some(bad), Some(last_start)) =
             (course.bad, course.suspects.iter().map(|fault| fault.begin).max())
@@ -206,7 +206,7 @@ impl JudgedLane<'_> {
         // A rare step may not come up again for long. If it failed only along with its load, it recovered with it too, provided
         // that it does succeed again.
         let last_of_load = || Some(whole.bad_requests(symptom, observed_until)?.last_sent);
-        if let (Some(bad), Lane::Step(_)) = (bad, self.lane)
+        if let (Some(bad), RequestGroup::Step(_)) = (bad, self.group)
             && (self.is_optional || self.slots.iter().any(|slot| slot.last_served >= after))
             && (recovered.is_some() || Some(bad.last_sent) <= last_of_load())
         {

@@ -1,15 +1,15 @@
-//! Finds the bad requests of one lane in one period that its error budget does not explain.
+//! Finds the bad requests of one group in one period that its error budget does not explain.
 //!
-//! The slots of the lane become *marks*, which count good and bad requests. A statistical test, [`Stretch::scan`], then
-//! looks for a *run* of marks with more bad requests than the error budget explains. A *lull* is a time of successes
-//! between two bad requests of one outage.
+//! The slots of the group become *marks*, which count good and bad requests. A statistical test, [`Stretch::scan`],
+//! then looks for a *run* of marks with more bad requests than the error budget explains. A *lull* is a time of
+//! successes between two bad requests of one outage.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use super::standard::Standard;
 use super::timeline::Slot;
-use super::{JudgedLane, MAX_NOISE_DURATION, Period, SETTLING_TIME};
+use super::{JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME};
 use crate::time::TrialTime;
 
 /// An outage is proven once the bad requests are this many times as likely with it as within the error budget.
@@ -84,7 +84,7 @@ pub(super) enum Quiet {
     Lasting,
 }
 
-/// The slots of one lane in one period.
+/// The slots of one group in one period.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stretch<'a> {
     pub(super) slots: &'a [Slot],
@@ -93,8 +93,8 @@ pub(super) struct Stretch<'a> {
 }
 
 impl<'a> Stretch<'a> {
-    pub(super) fn new(lane: &JudgedLane<'a>, period: Period) -> Self {
-        let JudgedLane { slots, standard, .. } = *lane;
+    pub(super) fn new(group: &JudgedGroup<'a>, period: Period) -> Self {
+        let JudgedGroup { slots, standard, .. } = *group;
         // A request that a fault catches in flight belongs to that fault.
         let first_slot_hit = |at: TrialTime| {
             // Skips the slots that were sent more than an ordinary wait before, then those that were already over.
@@ -125,7 +125,7 @@ impl<'a> Stretch<'a> {
         self.slots.last().map_or(TrialTime::START, Slot::last_sent)
     }
 
-    /// The outage of a lane that has declined writes since the end of the faults, and acknowledged none.
+    /// The outage of a group that has declined writes since the end of the faults, and acknowledged none.
     pub(super) fn declined_writes(&self, failures: Option<BadRequests>) -> Option<BadRequests> {
         let faults_end = self.period.faults_end;
         let last_declined = self.slots.iter().map(|slot| slot.last_declined).max()?;
@@ -138,7 +138,7 @@ impl<'a> Stretch<'a> {
         })
     }
 
-    /// `observed_until` is when the last request of the lane's load was sent.
+    /// `observed_until` is when the last request of the group's load was sent.
     pub(super) fn bad_requests(&self, symptom: Symptom, observed_until: TrialTime) -> Option<BadRequests> {
         let marks = self.marks(symptom);
         let (budget, latest_start) = match symptom {

@@ -23,8 +23,8 @@ use std::time::Duration;
 
 use super::blame::Course;
 use super::detect::{Stretch, Symptom};
-use super::timeline::{Lane, Timeline};
-use super::{Fault, JudgedLane, JudgedOutage, OutageSign, SETTLING_TIME};
+use super::timeline::{RequestGroup, Timeline};
+use super::{Fault, JudgedGroup, JudgedOutage, OutageSign, SETTLING_TIME};
 use crate::outage::{Lapse, Outage};
 use crate::record::FaultRecord;
 use crate::recorded_kind::RecordedKind;
@@ -44,16 +44,16 @@ impl Timeline {
         let faults = self.faults(log);
         let mut found: Vec<JudgedOutage> = Vec::new();
         let mut after_load: Vec<_> = self.silence(&faults, log).into_iter().collect();
-        for (load, mut lanes) in self.lanes(log) {
-            for JudgedLane { standard, .. } in &mut lanes {
+        for (load, mut groups) in self.groups(log) {
+            for JudgedGroup { standard, .. } in &mut groups {
                 standard.budget = standard.budget.map(|share| share.max(standard.error_budget));
             }
-            for lane in &lanes {
-                let courses = lane.courses(&lanes[0], &faults, Symptom::Failed);
+            for group in &groups {
+                let courses = group.courses(&groups[0], &faults, Symptom::Failed);
                 let outages = courses.split_inclusive(|course| !course.goes_on);
-                found.extend(outages.filter_map(|courses| self.of_lane(load, lane, courses, &faults, log)));
+                found.extend(outages.filter_map(|courses| self.of_group(load, group, courses, &faults, log)));
             }
-            after_load.extend(self.of_read_backs(load, lanes[0].standard.error_budget, &faults, log));
+            after_load.extend(self.of_read_backs(load, groups[0].standard.error_budget, &faults, log));
         }
         // The sorts are stable, so among equals a whole load comes before its parts, and both before later reads.
         found.sort_by_key(|outage| Reverse(outage.lasted));
@@ -63,8 +63,8 @@ impl Timeline {
         let mut outages: Vec<JudgedOutage> = Vec::new();
         for mut outage in found {
             match outages.iter_mut().find(|worse| is_same(&worse.row, &outage.row)) {
-                Some(worse) if worse.row.lanes.contains(&outage.row.lanes[0]) => {}
-                Some(worse) => worse.row.lanes.append(&mut outage.row.lanes),
+                Some(worse) if worse.row.groups.contains(&outage.row.groups[0]) => {}
+                Some(worse) => worse.row.groups.append(&mut outage.row.groups),
                 None => outages.push(outage),
             }
         }
@@ -72,10 +72,10 @@ impl Timeline {
     }
 
     /// The outage that goes on through `courses`, if they have one.
-    fn of_lane(
+    fn of_group(
         &self,
         load: u16,
-        lane: &JudgedLane<'_>,
+        group: &JudgedGroup<'_>,
         courses: &[Course],
         faults: &[Fault],
         log: &[FaultRecord],
@@ -95,9 +95,9 @@ impl Timeline {
             .filter(|fault| began <= fault.deadline)
             .min_by_key(|fault| fault.end))
         .or(last_fault)?;
-        let (failed, served) = lane.failed_and_served(began..=last_failure);
+        let (failed, served) = group.failed_and_served(began..=last_failure);
         let mut row = Outage {
-            lanes: vec![self.describe(load, lane.lane)],
+            groups: vec![self.describe(load, group.group)],
             began,
             last_failure,
             recovered: first.ended.finite(),
@@ -118,7 +118,7 @@ impl Timeline {
             }
         }
 
-        let is_delayed = lane.is_delayed(first);
+        let is_delayed = group.is_delayed(first);
         let clock = if is_delayed {
             // The outage may as well be the service's own, or the late effect of a fault that is over.
             let earlier = faults.iter().filter(|fault| began <= fault.deadline);
@@ -134,8 +134,8 @@ impl Timeline {
                 cause: Some(&log[cause.index]),
             }
         };
-        let lasted = self.judge(&mut row, lane, courses, clock, log);
-        let may_be_routine = lane.standard.has_routine_errors
+        let lasted = self.judge(&mut row, group, courses, clock, log);
+        let may_be_routine = group.standard.has_routine_errors
             && courses
                 .iter()
                 .filter_map(|course| course.bad)
@@ -143,14 +143,14 @@ impl Timeline {
         if may_be_routine && row.lapse.is_none() {
             return None;
         }
-        let is_declining = lane.slots.iter().any(|slot| slot.last_declined == last_failure);
+        let is_declining = group.slots.iter().any(|slot| slot.last_declined == last_failure);
         let is_delayed = is_delayed && row.lapse == Some(Lapse::Suspected);
         row.text = if is_delayed {
             delayed_text(&row)
         } else {
-            self.text(&row, lane, (&log[cause.index].name, cause.end), is_declining)
+            self.text(&row, group, (&log[cause.index].name, cause.end), is_declining)
         };
-        let serves_at_end = lane.failed_and_served(lane.last_sent() - SETTLING_TIME..).0 == 0;
+        let serves_at_end = group.failed_and_served(group.last_sent() - SETTLING_TIME..).0 == 0;
         Some(JudgedOutage {
             row,
             sign: if is_declining {
@@ -164,27 +164,27 @@ impl Timeline {
         })
     }
 
-    /// Whether `fault` suspended or ended what the recovery of `lane` needs: the processes that its requests go to, or
+    /// Whether `fault` suspended or ended what the recovery of `group` needs: the processes that its requests go to, or
     /// the victim of the outage's `cause`.
     fn has_stopped_needed_process(
         &self,
-        lane: &JudgedLane<'_>,
+        group: &JudgedGroup<'_>,
         fault: &FaultRecord,
         cause: Option<&FaultRecord>,
     ) -> bool {
-        let servers = match lane.lane {
-            Lane::Node(node) => self.contract.nodes.get(usize::from(node)..=usize::from(node)),
-            Lane::Whole | Lane::Step(_) => None,
+        let servers = match group.group {
+            RequestGroup::Node(node) => self.contract.nodes.get(usize::from(node)..=usize::from(node)),
+            RequestGroup::Whole | RequestGroup::Step(_) => None,
         };
         let mut servers = (servers.unwrap_or(&self.contract.servers).iter()).map(String::as_str);
         let is_victim = |name: &str| {
             let nodes = fault.scope.victims.iter().map(|victim| victim.node.as_str());
             fault.targets().chain(nodes).any(|victim| victim == name)
         };
-        // One server of several explains its own failures. Only lanes for the others show that it explains all of them.
+        // One server of several explains its own failures. Only the others' groups show that it explains all of them.
         // If the target names no servers, as a workload does not, nothing shows which pod the requests needed.
         let has_hit_servers = (!self.contract.servers.is_empty() && servers.clone().all(is_victim))
-            || (lane.are_nodes_judged && servers.any(is_victim));
+            || (group.are_nodes_judged && servers.any(is_victim));
         let kind = fault.recorded_kind();
         (kind.ends_process() || kind == RecordedKind::Pause)
             && (has_hit_servers || cause.is_some_and(|cause| cause.targets().any(is_victim)))
@@ -196,7 +196,7 @@ impl Timeline {
     fn judge(
         &self,
         row: &mut Outage,
-        lane: &JudgedLane<'_>,
+        group: &JudgedGroup<'_>,
         courses: &[Course],
         clock: Clock<'_>,
         log: &[FaultRecord],
@@ -206,10 +206,10 @@ impl Timeline {
                 let opener = pair[1].period.opener;
                 pair[0].is_serving
                     && opener.is_some_and(|next| next.index == fault.index)
-                    && !lane.is_delayed(&pair[1])
+                    && !group.is_delayed(&pair[1])
             });
             let is_harmful =
-                has_ended_lull || self.has_stopped_needed_process(lane, &log[fault.index], clock.cause);
+                has_ended_lull || self.has_stopped_needed_process(group, &log[fault.index], clock.cause);
             is_harmful && fault.was_over_by(ended)
         };
 
@@ -224,7 +224,7 @@ impl Timeline {
                 row.deadline = (start + time_left).finite();
             }
             let is_over_budget =
-                start < period.until && !Stretch::new(lane, period).keeps_stated_budget(start);
+                start < period.until && !Stretch::new(group, period).keeps_stated_budget(start);
             counts |= is_over_budget;
             if !counts {
                 continue;
@@ -240,7 +240,7 @@ impl Timeline {
             let is_unobserved = self.owes_recovery(&period) && (course.recovered.is_none() || is_seen_late);
             row.lapse = row
                 .lapse
-                .max(if is_over_budget && is_certainly_late(lane, course) {
+                .max(if is_over_budget && is_certainly_late(group, course) {
                     Some(Lapse::Proven)
                 } else if lasted > self.time_allowed() {
                     Some(Lapse::Suspected)
@@ -257,13 +257,13 @@ impl Timeline {
     fn text(
         &self,
         row: &Outage,
-        lane: &JudgedLane<'_>,
+        group: &JudgedGroup<'_>,
         (cause, end): (&str, TrialTime),
         is_declining: bool,
     ) -> String {
-        let name = &row.lanes[0];
+        let name = &row.groups[0];
         let from = if row.lapse.is_some() { end } else { row.began };
-        let symptom = match lane.failed_and_served(from..=row.last_failure) {
+        let symptom = match group.failed_and_served(from..=row.last_failure) {
             _ if is_declining => "acknowledged no write".to_owned(),
             (_, 0) if row.lapse.is_some() => "served no request".to_owned(),
             (failed, served) => format!("failed {failed} of {} requests", failed + served),
@@ -340,7 +340,10 @@ impl Timeline {
             return None;
         };
         let row = Outage {
-            lanes: vec![format!("the read-backs of {}", self.describe(load, Lane::Whole))],
+            groups: vec![format!(
+                "the read-backs of {}",
+                self.describe(load, RequestGroup::Whole)
+            )],
             began,
             last_failure,
             deadline: deadline.finite(),
@@ -365,7 +368,10 @@ impl Timeline {
         // A fault that never ended excuses the silence.
         let faults_end = TrialTime(log.iter().try_fold(0, |end, fault| Some(fault.end()?.max(end)))?);
         let last_served = self.reads.last_served?;
-        let slots = self.loads.values().flat_map(|lanes| &lanes[&Lane::Whole]);
+        let slots = self
+            .loads
+            .values()
+            .flat_map(|groups| &groups[&RequestGroup::Whole]);
         let failures = slots.filter(|slot| slot.failed > 0 && slot.last_failed > last_served);
         let began = failures.clone().map(|slot| slot.last_failed).min()?;
         let lasted = self.reads.last_unserved.since(began.max(faults_end));
@@ -375,7 +381,7 @@ impl Timeline {
             .iter()
             .filter(|fault| fault.begin <= began + SETTLING_TIME && began <= fault.deadline);
         let row = Outage {
-            lanes: vec!["the service".to_owned()],
+            groups: vec!["the service".to_owned()],
             began,
             last_failure: self.reads.last_unserved,
             deadline: deadline.finite(),
@@ -399,11 +405,11 @@ impl Timeline {
     }
 }
 
-/// Describes an outage that is in time only if a fault caused it under which the lane had been working.
+/// Describes an outage that is in time only if a fault caused it under which the group had been working.
 fn delayed_text(row: &Outage) -> String {
     format!(
         "{} failed {} of {} requests in {}, too long for a recovery, and nothing shows that {} caused that: it had worked meanwhile",
-        row.lanes[0],
+        row.groups[0],
         row.failed,
         row.failed + row.served,
         seconds(row.last_failure.since(row.began)),
@@ -412,16 +418,16 @@ fn delayed_text(row: &Outage) -> String {
 }
 
 /// Whether the service itself failed at a time that neither chance nor any fault explains.
-fn is_certainly_late(lane: &JudgedLane<'_>, course: &Course) -> bool {
+fn is_certainly_late(group: &JudgedGroup<'_>, course: &Course) -> bool {
     let limit = course.doubted_until();
-    let mut failures = lane.slots.iter().filter(|slot| slot.has_service_failure);
+    let mut failures = group.slots.iter().filter(|slot| slot.has_service_failure);
     course.bad.is_some_and(|bad| {
         bad.proven_until > Some(limit)
             && failures.any(|slot| slot.end > limit && slot.first_sent <= bad.last_sent)
     })
 }
 
-/// Whether two lanes had the same outage: at the same time, and not because of different faults.
+/// Whether two groups had the same outage: at the same time, and not because of different faults.
 fn is_same(a: &Outage, b: &Outage) -> bool {
     let began = a.began.max(b.began);
     [a, b]

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use super::blame::Course;
 use super::detect::SYMPTOMS;
-use super::timeline::{Lane, Timeline};
-use super::{JudgedLane, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
+use super::timeline::{RequestGroup, Timeline};
+use super::{JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
@@ -46,21 +46,21 @@ impl Timeline {
         let faults = &faults[(0..faults.len()).rfind(is_fresh_start).unwrap_or(0)..];
 
         let load_end = TrialTime(self.promises.measure.to);
-        let is_undecided = |lane: &JudgedLane<'_>, load: &JudgedLane<'_>| {
+        let is_undecided = |group: &JudgedGroup<'_>, load: &JudgedGroup<'_>| {
             SYMPTOMS.into_iter().any(|symptom| {
-                let courses = lane.courses(load, faults, symptom);
+                let courses = group.courses(load, faults, symptom);
                 courses
                     .iter()
                     .rfind(|course| course.bad.is_some())
                     .is_some_and(|course| {
                         self.owes_recovery(&course.period)
-                            && (overdue < PROOF_TIME || lane.needs_more_requests(course.doubted_until()))
-                            && lane.is_undecided(load, course, load_end)
+                            && (overdue < PROOF_TIME || group.needs_more_requests(course.doubted_until()))
+                            && group.is_undecided(load, course, load_end)
                     })
             })
         };
-        self.lanes(log)
-            .filter(|(_, lanes)| lanes.iter().any(|lane| is_undecided(lane, &lanes[0])))
+        self.groups(log)
+            .filter(|(_, groups)| groups.iter().any(|group| is_undecided(group, &groups[0])))
             .map(|(load, _)| load)
             .collect()
     }
@@ -73,8 +73,8 @@ impl Timeline {
     }
 }
 
-impl JudgedLane<'_> {
-    /// Whether the lane's outage is still undecided. This asks for more evidence of a recovery than the verdict does,
+impl JudgedGroup<'_> {
+    /// Whether the group's outage is still undecided. This asks for more evidence of a recovery than the verdict does,
     /// because a few successes at the end of a short load may be only a pause in the outage.
     fn is_undecided(&self, load: &Self, course: &Course, load_end: TrialTime) -> bool {
         let certainly_late = Some(course.doubted_until() + SHORTEST_STREAK);
@@ -92,7 +92,7 @@ impl JudgedLane<'_> {
         }
 
         // A step may be too rare for so many successes of its own.
-        let is_step = matches!(self.lane, Lane::Step(_));
+        let is_step = matches!(self.group, RequestGroup::Step(_));
         let (_, successes) = if is_step { load } else { self }.failed_and_served(bad.last_sent..);
         let required_successes = if course.lasted().is_zero() {
             SUCCESSES_AFTER_PROMPT_RECOVERY

@@ -1,7 +1,7 @@
 //! What the reads after the load show of an outage.
 //!
 //! A read-back is repeated until it is conclusive, and the history has the number of its errors but not their times. So
-//! the read-backs of a load are a lane that is counted as a whole, under the error budget of that load.
+//! the read-backs of a load are a group that is counted as a whole, under the error budget of that load.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const MIN_ERROR_SHARE: f64 = 0.2;
 
 #[derive(Debug, Default)]
 pub(super) struct Reads {
-    pub(super) by_load: BTreeMap<u16, ReadLane>,
+    pub(super) by_load: BTreeMap<u16, ReadGroup>,
     /// When the last response of a working service arrived, to a read or to any other request.
     pub(super) last_served: Option<TrialTime>,
     /// When the last one was sent that was not served. A timeout says nothing about any later time.
@@ -64,7 +64,7 @@ impl Reads {
 
 /// The final read-backs of one load, which may be added in any order.
 #[derive(Debug, Default)]
-pub(super) struct ReadLane {
+pub(super) struct ReadGroup {
     pub(super) errors: u64,
     pub(super) conclusive: u64,
     /// The recorded reads that got an error instead of an answer.
@@ -81,7 +81,7 @@ pub(super) struct ReadLane {
     latest: Vec<(TrialTime, bool)>,
 }
 
-impl ReadLane {
+impl ReadGroup {
     fn add(&mut self, read: &ReadBack) {
         if read.early || read.control {
             return;
@@ -137,7 +137,7 @@ mod tests {
 
     /// Each pair is the time of a conclusive read, and the number of server errors before it.
     fn judge(lines: impl Iterator<Item = (u64, u32)>, error_budget: f64) -> Option<(u64, u64)> {
-        let mut reads = ReadLane::default();
+        let mut reads = ReadGroup::default();
         for (at, server_errors) in lines {
             reads.add(&ReadBack {
                 at,

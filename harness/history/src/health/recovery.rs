@@ -2,12 +2,12 @@
 
 use super::blame::Course;
 use super::detect::{SYMPTOMS, Stretch};
-use super::timeline::{Lane, Timeline};
-use super::{Fault, JudgedLane, MAX_NOISE_DURATION, Period};
+use super::timeline::{RequestGroup, Timeline};
+use super::{Fault, JudgedGroup, MAX_NOISE_DURATION, Period};
 use crate::record::{Effect, FaultRecord};
 use crate::time::TrialTime;
 
-/// The recovery of a lane or a load from one fault.
+/// The recovery of a group or a load from one fault.
 #[derive(Clone, Copy, Debug, Default)]
 struct Recovery {
     /// None without an outage.
@@ -59,7 +59,7 @@ impl Recovery {
 
     /// The recovery of a `step` is dated by its own successes. A step that sent nothing in the second half of the
     /// outage of its `load` was not being reached, and so shares that outage.
-    fn of_step(mut self, step: &JudgedLane<'_>, load: Self, fault: Fault) -> Self {
+    fn of_step(mut self, step: &JudgedGroup<'_>, load: Self, fault: Fault) -> Self {
         let stretch = Stretch::new(step, Period::opened_by(fault, TrialTime::NEVER));
         let shared = load.last_bad_sent.filter(|last| {
             let second_half = fault.begin + last.since(fault.begin) / 2..=*last;
@@ -98,25 +98,25 @@ impl Timeline {
         let faults = self.faults(log);
         let mut loads_by_fault = vec![Vec::new(); log.len()];
 
-        for (load, lanes) in self.lanes(log) {
-            let mut lanes_by_fault = vec![vec![Recovery::default(); lanes.len()]; log.len()];
-            for (index, lane) in lanes.iter().enumerate() {
-                let courses = SYMPTOMS.map(|symptom| lane.courses(&lanes[0], &faults, symptom));
+        for (load, groups) in self.groups(log) {
+            let mut groups_by_fault = vec![vec![Recovery::default(); groups.len()]; log.len()];
+            for (index, group) in groups.iter().enumerate() {
+                let courses = SYMPTOMS.map(|symptom| group.courses(&groups[0], &faults, symptom));
                 for course in courses.iter().flatten() {
                     for fault in &course.suspects {
-                        lanes_by_fault[fault.index][index].add(fault, course);
+                        groups_by_fault[fault.index][index].add(fault, course);
                     }
                 }
             }
             for fault in &faults {
-                let (record, recoveries) = (&mut log[fault.index], &lanes_by_fault[fault.index]);
-                // A load has recovered only when all of its lanes have.
+                let (record, recoveries) = (&mut log[fault.index], &groups_by_fault[fault.index]);
+                // A load has recovered only when all of its groups have.
                 let whole = recoveries.iter().copied().fold(recoveries[0], Recovery::merge);
-                whole.record(self.name(load, Lane::Whole), record);
+                whole.record(self.name(load, RequestGroup::Whole), record);
                 loads_by_fault[fault.index].push((load, whole));
-                for (step, recovery) in lanes.iter().zip(recoveries) {
-                    if matches!(step.lane, Lane::Step(_)) {
-                        let name = self.name(load, step.lane);
+                for (step, recovery) in groups.iter().zip(recoveries) {
+                    if matches!(step.group, RequestGroup::Step(_)) {
+                        let name = self.name(load, step.group);
                         recovery.of_step(step, whole, *fault).record(name, record);
                     }
                 }
@@ -160,7 +160,7 @@ impl Timeline {
         };
         Some(Effect {
             at: last.at?.0,
-            evidence: match self.name(*load, Lane::Whole).as_str() {
+            evidence: match self.name(*load, RequestGroup::Whole).as_str() {
                 "" => "the end of the last outage".to_owned(),
                 name => format!("the end of the last outage of the load `{name}`"),
             },

@@ -1,14 +1,14 @@
-//! What counts as healthy in a lane, which is a load, one of its steps, or its requests to one node.
+//! What counts as healthy in a group, which is a load, one of its steps, or its requests to one node.
 //!
 //! Only the experiment file says how many requests may fail. The *baseline*, the requests before the first fault, shows
 //! what is slow, and whether the allowed errors come in bursts.
 //!
-//! A *slot* counts the requests of a lane that were sent at about the same time.
+//! A *slot* counts the requests of a group that were sent at about the same time.
 
 use std::time::Duration;
 
 use super::MAX_NOISE_DURATION;
-use super::timeline::{Lane, Slot};
+use super::timeline::{RequestGroup, Slot};
 use crate::promises::{DEFAULT_ERROR_BUDGET, LoadPromises, exceeds_default_budget};
 use crate::window::Window;
 
@@ -22,14 +22,14 @@ const MIN_CLEAN_BASELINE: u64 = 25;
 /// The share of requests that may be bad. It is an interval where the file leaves open what a limit is meant for.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Budget {
-    /// A lane within this is healthy.
+    /// A group within this is healthy.
     pub(super) strict: f64,
     /// Only a share beyond this proves an outage.
     pub(super) lenient: f64,
 }
 
 impl Budget {
-    /// Applies `change` to both shares. They are capped at 90 %, so that a lane that serves nothing is always over
+    /// Applies `change` to both shares. They are capped at 90 %, so that a group that serves nothing is always over
     /// budget.
     /// They also stay above zero, because the test for an outage divides by them.
     pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Self {
@@ -43,7 +43,7 @@ impl Budget {
     }
 }
 
-/// The thresholds by which one lane is judged.
+/// The thresholds by which one group is judged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Standard {
     pub(super) budget: Budget,
@@ -64,9 +64,9 @@ pub(super) struct Standard {
 }
 
 impl Standard {
-    /// For a `lane` that has the `share` of its load's requests.
+    /// For a `group` that has the `share` of its load's requests.
     pub(super) fn new(
-        (lane, share): (Lane, f64),
+        (group, share): (RequestGroup, f64),
         slots: &[Slot],
         before_faults: Window,
         promises: &LoadPromises,
@@ -80,9 +80,9 @@ impl Standard {
 
         let stated_budget = promises.error_budget.unwrap_or(0.0);
         let of_load = (promises.error_budget.or(promises.max_routine_errors)).unwrap_or(DEFAULT_ERROR_BUDGET);
-        let (allowed, lenient) = match lane {
-            Lane::Whole => (of_load, of_load),
-            Lane::Step(step) if let Some(own) = promises.max_step_errors.get(usize::from(step)) => {
+        let (allowed, lenient) = match group {
+            RequestGroup::Whole => (of_load, of_load),
+            RequestGroup::Step(step) if let Some(own) = promises.max_step_errors.get(usize::from(step)) => {
                 (own.max(stated_budget), own.max(stated_budget))
             }
             _ if !exceeds_default_budget(of_load) => (DEFAULT_ERROR_BUDGET, DEFAULT_ERROR_BUDGET),

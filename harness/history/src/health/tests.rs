@@ -367,7 +367,7 @@ fn a_write_is_served_only_if_it_is_acknowledged() {
         record.done.unconfirmed = true;
         record.done.needs_read_back = false;
         timeline.add(Line::Request(&record));
-        timeline.loads[&0][&Lane::Whole][0].served == 2
+        timeline.loads[&0][&RequestGroup::Whole][0].served == 2
     };
     assert!(!is_served(307, true) && !is_served(429, true));
     assert!(is_served(307, false) && is_served(404, false));
@@ -390,7 +390,7 @@ fn memory_does_not_grow_with_the_number_of_requests() {
             record.done.timing.sent = Some(n * 1_000 * MILLISECOND / rate);
             timeline.add(Line::Request(&record));
         }
-        timeline.loads[&0][&Lane::Whole].len()
+        timeline.loads[&0][&RequestGroup::Whole].len()
     });
     assert_eq!(slots, [1 << 15; 2]);
 }
@@ -479,7 +479,7 @@ fn an_outage_under_a_harmless_delay_is_one_row_and_belongs_to_the_kill() {
     let (rows, faults) = beside_a_kill("slow", (2_000, 30_000), &[(5_000, 15_050)]);
     let at = |millis: u64| TrialTime(millis * MILLISECOND);
     let expected = Outage {
-        lanes: vec!["`a`".into(), "`a.read`".into()],
+        groups: vec!["`a`".into(), "`a.read`".into()],
         began: at(5_000),
         last_failure: at(15_000),
         recovered: Some(at(15_052)),
@@ -613,7 +613,7 @@ fn read_backs_have_the_error_budget_of_their_own_load() {
     }
 }
 
-/// No lane has such an outage, because lanes are judged from the first fault on.
+/// No group has such an outage, because groups are judged from the first fault on.
 #[test]
 fn a_service_that_serves_nothing_any_more_has_an_outage_without_any_fault() {
     for (until, lapses) in [(10_000, vec![Some(Lapse::Proven)]), (9_000, vec![])] {

@@ -1,6 +1,6 @@
 //! Counts successes and failures over time. The size of the result does not depend on the number of requests.
 //!
-//! Requests are counted in short *slots* of time, separately for each *lane*: a whole load, one of its steps, or its
+//! Requests are counted in short *slots* of time, separately for each *group*: a whole load, one of its steps, or its
 //! requests to one node. Outages and recoveries are found from these counts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ const MAX_SLOTS: u64 = 1 << 15;
 
 /// Some requests of a load that are judged on their own, so that the others cannot hide their failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Lane {
+pub(super) enum RequestGroup {
     Whole,
     Step(u16),
     Node(u16),
@@ -75,7 +75,7 @@ impl Request {
     }
 }
 
-/// The requests of a lane that were sent at about the same time.
+/// The requests of a group that were sent at about the same time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slot {
     pub(super) served: u32,
@@ -133,8 +133,8 @@ impl Slot {
 pub struct Timeline {
     pub(super) contract: Contract,
     pub(super) promises: Promises,
-    /// By load and lane, in the order of time.
-    pub(super) loads: BTreeMap<u16, BTreeMap<Lane, Vec<Slot>>>,
+    /// By load and group, in the order of time.
+    pub(super) loads: BTreeMap<u16, BTreeMap<RequestGroup, Vec<Slot>>>,
     /// The loads and steps that have had a write acknowledged on which a checker relies.
     acknowledged_writers: BTreeSet<(u16, Option<u16>)>,
     pub(super) reads: Reads,
@@ -165,12 +165,16 @@ impl Timeline {
                 };
                 let op = &record.op;
                 let parts = request.split_stream(record);
-                // A node has a lane of its own only if its clients stay with it.
+                // A node has a group of its own only if its clients stay with it.
                 let node = if self.promises.is_pinned { op.node } else { None };
-                let lanes = [Some(Lane::Whole), op.step.map(Lane::Step), node.map(Lane::Node)];
-                for lane in lanes.into_iter().flatten() {
+                let groups = [
+                    Some(RequestGroup::Whole),
+                    op.step.map(RequestGroup::Step),
+                    node.map(RequestGroup::Node),
+                ];
+                for group in groups.into_iter().flatten() {
                     for part in parts.into_iter().flatten() {
-                        self.slot(op.load, lane, part.sent).add(part);
+                        self.slot(op.load, group, part.sent).add(part);
                     }
                 }
             }
@@ -188,7 +192,7 @@ impl Timeline {
     /// Adds a request of a plug-in.
     pub fn add_row(&mut self, row: Row) {
         if let Some(request) = plugin_request(row) {
-            self.slot(self.contract.plugin_load(), Lane::Whole, request.sent)
+            self.slot(self.contract.plugin_load(), RequestGroup::Whole, request.sent)
                 .add(request);
         }
     }
@@ -238,8 +242,8 @@ impl Timeline {
     }
 
     /// The slot for a request that was sent at `sent`. It is created if it does not exist.
-    fn slot(&mut self, load: u16, lane: Lane, sent: TrialTime) -> &mut Slot {
-        let slots = self.loads.entry(load).or_default().entry(lane).or_default();
+    fn slot(&mut self, load: u16, group: RequestGroup, sent: TrialTime) -> &mut Slot {
+        let slots = self.loads.entry(load).or_default().entry(group).or_default();
         let start = TrialTime(sent.0 - sent.0 % self.slot_length);
         let index = slots.partition_point(|slot| slot.first_sent < start);
 
