@@ -3,7 +3,7 @@
 //! A simulated faulty member never computes the tags of others, so a tag that depends on key and bytes serves there as well
 //! as a signature. Real worlds cannot choose this suite (see [`tally_model::Suite::Simulation`]).
 
-/// Two lanes of multiply and rotate (as in FxHash), enough to avoid collisions in a simulation.
+/// Two words, each mixed by multiply and rotate (as in FxHash), enough to avoid collisions in a simulation.
 #[derive(Clone, Copy)]
 struct Mixer([u64; 2]);
 
@@ -31,10 +31,10 @@ impl Mixer {
 
     /// Mixes every input bit into all sixteen bytes (the finaliser of MurmurHash3).
     fn finish(self) -> [u8; 16] {
-        let [a, b] = self.0.map(|lane| {
-            let lane = (lane ^ (lane >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
-            let lane = (lane ^ (lane >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
-            lane ^ (lane >> 33)
+        let [a, b] = self.0.map(|half| {
+            let half = (half ^ (half >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
+            let half = (half ^ (half >> 33)).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
+            half ^ (half >> 33)
         });
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&a.to_le_bytes());

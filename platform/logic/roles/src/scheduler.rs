@@ -395,7 +395,7 @@ impl Scheduler {
         let mut worked = done.worked;
         if done.job.runs_module() {
             self.call_durations
-                .record(turns::Lane::of(&done.job), done.worked);
+                .record(turns::TaskClass::of(&done.job), done.worked);
             // Scaling policies measure work in slot time. `CALLS_PER_MODULE` calls fill a member, so each one counts
             // for that share of all its slots.
             worked = worked.saturating_mul(self.config.slots) / CALLS_PER_MODULE as u32;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tally_model::{Delivery, Depth, Instant, QueueName, Receipt};
 
-use crate::lane::{Lane, MessageCounts};
 use crate::message::{Body, Message, State};
 use crate::policy::{Policy, QueueId};
+use crate::queue_state::{MessageCounts, QueueState};
 use crate::receipt::ReceiptParts;
 use crate::{MessageId, Placement, Settings};
 
@@ -33,7 +33,7 @@ pub struct Queues {
     /// Bytes of the bodies that are held in memory.
     resident_bytes: usize,
     /// The rules and the message order of each queue.
-    lanes: BTreeMap<QueueId, Lane>,
+    queue_states: BTreeMap<QueueId, QueueState>,
     /// Messages whose placement differs from what was last taken by [`Queues::take_changes`]; `None` if changes are not tracked.
     changed: Option<BTreeSet<MessageId>>,
 }
@@ -49,7 +49,7 @@ impl Queues {
             messages: BTreeMap::new(),
             bytes: 0,
             resident_bytes: 0,
-            lanes: BTreeMap::new(),
+            queue_states: BTreeMap::new(),
             changed: None,
         };
         for queue in QueueName::ALL {
@@ -73,13 +73,13 @@ impl Queues {
     pub fn configure(&mut self, queue: impl Into<QueueId>, policy: Policy) {
         let queue = queue.into();
         if let Some(old) = self.redrive_target(queue)
-            && let Some(target) = self.lanes.get_mut(&old)
+            && let Some(target) = self.queue_states.get_mut(&old)
         {
             target.dead_letter_sources.remove(&queue);
         }
-        self.lanes.entry(queue).or_default().policy = policy;
+        self.queue_states.entry(queue).or_default().policy = policy;
         if let Some(redrive) = policy.redrive {
-            self.lanes
+            self.queue_states
                 .entry(redrive.to)
                 .or_default()
                 .dead_letter_sources
@@ -89,11 +89,11 @@ impl Queues {
 
     /// Deletes every message of a queue; returns how many there were.
     pub fn purge(&mut self, queue: impl Into<QueueId>) -> usize {
-        let Some(lane) = self.lanes.get_mut(&queue.into()) else {
+        let Some(queue_state) = self.queue_states.get_mut(&queue.into()) else {
             return 0;
         };
-        let emptied = lane.emptied();
-        let ids: Vec<MessageId> = std::mem::replace(lane, emptied).ids().collect();
+        let emptied = queue_state.emptied();
+        let ids: Vec<MessageId> = std::mem::replace(queue_state, emptied).ids().collect();
         for &id in &ids {
             self.remove_message(id);
         }
@@ -102,12 +102,15 @@ impl Queues {
 
     /// Where the dead letters of a queue go.
     pub fn redrive_target(&self, queue: impl Into<QueueId>) -> Option<QueueId> {
-        Some(self.lanes.get(&queue.into())?.policy.redrive?.to)
+        Some(self.queue_states.get(&queue.into())?.policy.redrive?.to)
     }
 
     /// The queues after a restart: every message is there, every lease has ended, and earlier receipts are stale.
     pub fn reopen(&self) -> Self {
-        let lanes = self.lanes.iter().map(|(&queue, lane)| (queue, lane.emptied()));
+        let queue_states = self
+            .queue_states
+            .iter()
+            .map(|(&queue, queue_state)| (queue, queue_state.emptied()));
         let mut opened = Self {
             generation: self.generation + 1,
             next_message: self.next_message,
@@ -116,7 +119,7 @@ impl Queues {
             messages: BTreeMap::new(),
             bytes: 0,
             resident_bytes: 0,
-            lanes: lanes.collect(),
+            queue_states: queue_states.collect(),
             changed: self.changed.as_ref().map(|_| BTreeSet::new()),
         };
         for (&id, message) in &self.messages {
@@ -147,7 +150,7 @@ impl Queues {
             Body::InMemory(body),
             State::Delayed(until),
         );
-        self.lanes
+        self.queue_states
             .entry(queue)
             .or_default()
             .insert(id, State::Delayed(until));
@@ -198,7 +201,7 @@ impl Queues {
         };
         let queue = message.placement.queue;
         let state = message.state;
-        self.lanes.entry(queue).or_default().remove(id, state);
+        self.queue_states.entry(queue).or_default().remove(id, state);
         self.remove_message(id);
         true
     }
@@ -206,7 +209,10 @@ impl Queues {
     /// Takes up to `limit` messages under the configured lease.
     pub fn receive(&mut self, now: Instant, queue: impl Into<QueueId>, limit: usize) -> Vec<Delivery> {
         let queue = queue.into();
-        let lease = self.lanes.get(&queue).map(|lane| lane.policy.visibility);
+        let lease = self
+            .queue_states
+            .get(&queue)
+            .map(|queue_state| queue_state.policy.visibility);
         self.receive_for(now, queue, limit, lease.unwrap_or_default())
     }
 
@@ -224,13 +230,16 @@ impl Queues {
         let mut deliveries: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         // With a lease of zero a message is visible again at once; each is delivered only once here.
-        let mut remaining = self.lanes.get(&queue).map_or(0, |lane| lane.visible.len());
+        let mut remaining = self
+            .queue_states
+            .get(&queue)
+            .map_or(0, |queue_state| queue_state.visible.len());
         while deliveries.len() < limit && remaining > 0 && bytes < MAX_RECEIVE_BYTES {
             remaining -= 1;
             let Some((_, id)) = self
-                .lanes
+                .queue_states
                 .get_mut(&queue)
-                .and_then(|lane| lane.visible.pop_first())
+                .and_then(|queue_state| queue_state.visible.pop_first())
             else {
                 break;
             };
@@ -292,9 +301,9 @@ impl Queues {
     /// The depth of a queue as of the last other call; it does not expire leases.
     pub fn last_known_depth(&self, queue: impl Into<QueueId>) -> Depth {
         let counts = self
-            .lanes
+            .queue_states
             .get(&queue.into())
-            .map(Lane::message_counts)
+            .map(QueueState::message_counts)
             .unwrap_or_default();
         Depth {
             visible: counts.visible,
@@ -306,15 +315,15 @@ impl Queues {
     pub fn message_counts(&mut self, now: Instant, queue: impl Into<QueueId>) -> MessageCounts {
         let queue = queue.into();
         self.expire_with_sources(now, queue);
-        self.lanes
+        self.queue_states
             .get(&queue)
-            .map(Lane::message_counts)
+            .map(QueueState::message_counts)
             .unwrap_or_default()
     }
 
     /// Ends every lease and delay that is over at `now`. All other calls do this first for what they touch.
     pub fn expire(&mut self, now: Instant) {
-        let queues: Vec<QueueId> = self.lanes.keys().copied().collect();
+        let queues: Vec<QueueId> = self.queue_states.keys().copied().collect();
         for queue in queues {
             self.expire_queue(now, queue);
         }
@@ -323,12 +332,15 @@ impl Queues {
     /// When a message can next become visible here without a send: when a lease ends, in this queue or in one whose dead
     /// letters come here.
     pub fn deadline(&self, queue: impl Into<QueueId>) -> Option<Instant> {
-        let lane = self.lanes.get(&queue.into())?;
-        let sources = lane
+        let queue_state = self.queue_states.get(&queue.into())?;
+        let sources = queue_state
             .dead_letter_sources
             .iter()
-            .filter_map(|source| self.lanes.get(source));
-        sources.chain([lane]).filter_map(Lane::deadline).min()
+            .filter_map(|source| self.queue_states.get(source));
+        sources
+            .chain([queue_state])
+            .filter_map(QueueState::deadline)
+            .min()
     }
 
     /// Whether [`Queues::take_changes`] would return anything.
@@ -363,7 +375,10 @@ impl Queues {
 
     /// The queues that have messages.
     pub fn non_empty_queues(&self) -> Vec<QueueId> {
-        let occupied = self.lanes.iter().filter(|(_, lane)| lane.ids().next().is_some());
+        let occupied = self
+            .queue_states
+            .iter()
+            .filter(|(_, queue_state)| queue_state.ids().next().is_some());
         occupied.map(|(&queue, _)| queue).collect()
     }
 
@@ -404,9 +419,9 @@ impl Queues {
     /// Ends expired leases and delays in a queue and in those whose dead letters come to it.
     fn expire_with_sources(&mut self, now: Instant, queue: QueueId) {
         let sources = self
-            .lanes
+            .queue_states
             .get(&queue)
-            .map(|lane| lane.dead_letter_sources.clone());
+            .map(|queue_state| queue_state.dead_letter_sources.clone());
         for source in sources.into_iter().flatten() {
             self.expire_queue(now, source);
         }
@@ -414,7 +429,11 @@ impl Queues {
     }
 
     fn expire_queue(&mut self, now: Instant, queue: QueueId) {
-        while let Some(id) = self.lanes.get_mut(&queue).and_then(|lane| lane.pop_due(now)) {
+        while let Some(id) = self
+            .queue_states
+            .get_mut(&queue)
+            .and_then(|queue_state| queue_state.pop_due(now))
+        {
             self.make_visible(id);
         }
     }
@@ -442,7 +461,7 @@ impl Queues {
             received: message.placement.received,
         };
 
-        self.lanes
+        self.queue_states
             .entry(message.placement.queue)
             .or_default()
             .insert(id, message.state);
@@ -453,7 +472,7 @@ impl Queues {
     /// The dead-letter queue of a message that was received too often.
     fn dead_letter_queue(&self, id: MessageId) -> Option<QueueId> {
         let placement = self.messages.get(&id)?.placement;
-        let redrive = self.lanes.get(&placement.queue)?.policy.redrive?;
+        let redrive = self.queue_states.get(&placement.queue)?.policy.redrive?;
         (placement.received >= redrive.receives.max(1)).then_some(redrive.to)
     }
 
@@ -474,7 +493,7 @@ impl Queues {
             message.receipt_serial = None;
         }
         message.state = State::Visible(position);
-        self.lanes
+        self.queue_states
             .entry(message.placement.queue)
             .or_default()
             .insert(id, message.state);
@@ -497,7 +516,7 @@ impl Queues {
         let Some((id, state)) = self.resolve_receipt(queue, receipt) else {
             return false;
         };
-        self.lanes.entry(queue).or_default().remove(id, state);
+        self.queue_states.entry(queue).or_default().remove(id, state);
         self.remove_message(id);
         true
     }
@@ -506,14 +525,14 @@ impl Queues {
         let Some((id, old @ State::Leased(_))) = self.resolve_receipt(queue, receipt) else {
             return false;
         };
-        let lane = self.lanes.entry(queue).or_default();
-        lane.remove(id, old);
+        let queue_state = self.queue_states.entry(queue).or_default();
+        queue_state.remove(id, old);
         if lease.is_zero() {
             self.make_visible(id);
             return true;
         }
         let new = State::Leased(now + lease);
-        lane.insert(id, new);
+        queue_state.insert(id, new);
         if let Some(message) = self.messages.get_mut(&id) {
             message.state = new;
         }

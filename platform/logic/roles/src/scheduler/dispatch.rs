@@ -74,12 +74,12 @@ impl Scheduler {
 
     /// The task whose turn it is among those for which a set has room.
     fn next_placement(&self, now: Instant, layer: Layer) -> Option<(TaskId, Placement)> {
-        self.tasks.next_in_turn(layer).find_map(|(lane, task)| {
-            let cost = self.call_durations.cost(&self.config, lane);
+        self.tasks.next_in_turn(layer).find_map(|(class, task)| {
+            let cost = self.call_durations.cost(&self.config, class);
             if matches!(cost, Cost::Call(_)) && !self.requests.has_room_for_responses() {
                 return None;
             }
-            let placement = self.sets.least_loaded(now, layer, &self.tasks, lane, cost)?;
+            let placement = self.sets.least_loaded(now, layer, &self.tasks, class, cost)?;
             Some((task, placement))
         })
     }

@@ -1,6 +1,6 @@
 //! Tasks between being ready and their answer: waiting for room, or in flight at a set.
 //!
-//! A *lane* holds the waiting tasks of one operator or function. The lanes of a layer are served round-robin (see
+//! A *class* holds the waiting tasks of one operator or function. The classes of a layer are served round-robin (see
 //! `turns.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use tally_model::{ByLayer, Deadline, Depth, Instant, Job, Layer, Receipt, SetId,
 
 use super::receipts::Receipts;
 use super::room::{Cost, Route, SetLoad};
-use super::turns::{Lane, Turns};
+use super::turns::{TaskClass, Turns};
 
 /// A ready task that waits for room at a set.
 #[derive(Debug)]
@@ -20,13 +20,13 @@ pub(super) struct Waiting {
     /// The receipts of the task's messages in the layer's queue; empty if the task never passed through that queue.
     pub(super) receipts: Receipts,
     layer: Layer,
-    lane: Lane,
+    class: TaskClass,
 }
 
 impl Waiting {
     pub(super) fn new(message: TaskMessage, layer: Layer, receipts: Receipts) -> Self {
         Self {
-            lane: Lane::of(&message.job),
+            class: TaskClass::of(&message.job),
             message,
             receipts,
             layer,
@@ -81,7 +81,7 @@ impl TaskTracker {
         } else if let Some(waiting) = self.waiting.get_mut(&task) {
             waiting.receipts.add(new.receipts);
         } else {
-            self.turns[new.layer].push_back(new.lane.clone(), task);
+            self.turns[new.layer].push_back(new.class.clone(), task);
             self.waiting.insert(task, Box::new(new));
         }
     }
@@ -145,15 +145,15 @@ impl TaskTracker {
         (assignment.set == set && assignment.dispatched < time).then_some(&assignment.waiting.message)
     }
 
-    /// The first waiting task of each lane of a layer, in the order of their turns.
-    pub(super) fn next_in_turn(&self, layer: Layer) -> impl Iterator<Item = (&Lane, TaskId)> {
+    /// The first waiting task of each class of a layer, in the order of their turns.
+    pub(super) fn next_in_turn(&self, layer: Layer) -> impl Iterator<Item = (&TaskClass, TaskId)> {
         self.turns[layer].heads()
     }
 
     /// Removes a task that waits.
     pub(super) fn take_waiting(&mut self, task: TaskId) -> Option<Waiting> {
         let waiting = self.waiting.remove(&task)?;
-        self.turns[waiting.layer].remove(&waiting.lane, task);
+        self.turns[waiting.layer].remove(&waiting.class, task);
         Some(*waiting)
     }
 
@@ -178,7 +178,7 @@ impl TaskTracker {
         }
 
         self.by_expiry.insert((expires, task));
-        self.loads.entry(set).or_default().add(&waiting.lane, cost);
+        self.loads.entry(set).or_default().add(&waiting.class, cost);
         self.in_flight_by_layer[waiting.layer] += 1;
         self.in_flight.insert(
             task,
@@ -198,7 +198,7 @@ impl TaskTracker {
         self.by_expiry.remove(&(assignment.expires, task));
         self.in_flight_by_layer[assignment.waiting.layer] -= 1;
         if let Some(load) = self.loads.get_mut(&assignment.set) {
-            load.remove(&assignment.waiting.lane, assignment.cost);
+            load.remove(&assignment.waiting.class, assignment.cost);
             if load.tasks == 0 {
                 self.loads.remove(&assignment.set);
             }
@@ -239,7 +239,7 @@ impl TaskTracker {
         })
     }
 
-    /// Puts a task that is in flight at `set` back to the head of its lane. Returns false if it is not at that set.
+    /// Puts a task that is in flight at `set` back to the head of its class. Returns false if it is not at that set.
     pub(super) fn requeue(&mut self, task: TaskId, set: SetId) -> bool {
         if self
             .in_flight
@@ -252,7 +252,7 @@ impl TaskTracker {
             if mutant::is(Mutant::WrongPool) {
                 waiting.layer = waiting.message.job.operation.into();
             }
-            self.turns[waiting.layer].push_front(waiting.lane.clone(), task);
+            self.turns[waiting.layer].push_front(waiting.class.clone(), task);
             self.waiting.insert(task, Box::new(waiting));
         }
         true
@@ -266,7 +266,7 @@ impl TaskTracker {
             .filter(|(_, assignment)| assignment.set == set && assignment.route == route)
             .map(|(task, _)| *task)
             .collect();
-        // Each goes to the head of its lane, so the reverse order leaves them sorted.
+        // Each goes to the head of its class, so the reverse order leaves them sorted.
         for task in tasks.iter().rev() {
             self.requeue(*task, set);
         }

@@ -4,7 +4,7 @@
 //! Everything else stays with the scheduler, from where a new set can take it at once.
 //!
 //! A worker has a fixed number of *slots*, each of which holds one task for its simulated service time. Calls of
-//! deployed functions use real CPU time, and are limited by their measured duration. A *lane* is one operator or one
+//! deployed functions use real CPU time, and are limited by their measured duration. A *class* is one operator or one
 //! function.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tally_model::function::{CALLS_PER_MEMBER, CALLS_PER_MODULE, synthetic_name};
 use tally_model::{Layer, Operation, PlatformConfig};
 
-use super::turns::Lane;
+use super::turns::TaskClass;
 
 /// A call that is expected to take this long is slow, and so is one whose function has not been measured.
 const SLOW_CALL: Duration = Duration::from_millis(25);
@@ -50,11 +50,11 @@ pub(super) enum Route {
 
 /// The expected durations of calls, by function.
 #[derive(Debug, Default)]
-pub(super) struct CallDurations(BTreeMap<Lane, Duration>);
+pub(super) struct CallDurations(BTreeMap<TaskClass, Duration>);
 
 impl CallDurations {
     /// The estimate rises at once and falls slowly, because a slow call that is taken for brief holds up others.
-    pub(super) fn record(&mut self, function: Lane, worked: Duration) {
+    pub(super) fn record(&mut self, function: TaskClass, worked: Duration) {
         if self.0.len() >= MAX_MEASURED_FUNCTIONS && !self.0.contains_key(&function) {
             // Any entry will do, since a forgotten function is measured again.
             self.0.pop_first();
@@ -63,14 +63,14 @@ impl CallDurations {
         *expected = worked.max(*expected * 3 / 4);
     }
 
-    /// What the next task of a lane will occupy.
-    pub(super) fn cost(&self, config: &PlatformConfig, lane: &Lane) -> Cost {
-        match lane {
-            Lane::Operator(operation) if config.has_service_time(*operation) => Cost::Slot,
-            Lane::Operator(_) => Cost::Negligible,
-            Lane::Function(pinned) if synthetic_name(pinned).is_some() => Cost::Slot,
-            Lane::Function(_) => {
-                let expected = self.0.get(lane).copied().unwrap_or(SLOW_CALL);
+    /// What the next task of a class will occupy.
+    pub(super) fn cost(&self, config: &PlatformConfig, class: &TaskClass) -> Cost {
+        match class {
+            TaskClass::Operator(operation) if config.has_service_time(*operation) => Cost::Slot,
+            TaskClass::Operator(_) => Cost::Negligible,
+            TaskClass::Function(pinned) if synthetic_name(pinned).is_some() => Cost::Slot,
+            TaskClass::Function(_) => {
+                let expected = self.0.get(class).copied().unwrap_or(SLOW_CALL);
                 Cost::Call(expected.min(SLOW_CALL))
             }
         }
@@ -84,12 +84,18 @@ pub(super) struct SetLoad {
     /// The tasks that occupy a slot, or wait for one.
     slot_tasks: usize,
     /// The function and the expected duration of each call.
-    calls: Vec<(Lane, Duration)>,
+    calls: Vec<(TaskClass, Duration)>,
 }
 
 impl SetLoad {
-    /// Whether the set can take one more task of this lane.
-    pub(super) fn has_room(&self, config: &PlatformConfig, lane: &Lane, cost: Cost, route: Route) -> bool {
+    /// Whether the set can take one more task of this class.
+    pub(super) fn has_room(
+        &self,
+        config: &PlatformConfig,
+        class: &TaskClass,
+        cost: Cost,
+        route: Route,
+    ) -> bool {
         if self.tasks >= config.limits.in_flight {
             return false;
         }
@@ -99,14 +105,14 @@ impl SetLoad {
             Cost::Slot if !config.functions.is_empty() => self.slot_tasks < config.slots as usize,
             // One task more than there are slots, so that a freed slot is refilled at once.
             Cost::Slot => self.slot_tasks <= config.slots as usize,
-            Cost::Call(expected) => self.has_room_for_call(lane, expected),
+            Cost::Call(expected) => self.has_room_for_call(class, expected),
         }
     }
 
     /// Checks three limits: on all calls, on one function's expected time, and on slow calls. The last does not apply
     /// to a brief call, because a member lets brief calls overtake slow ones.
-    fn has_room_for_call(&self, function: &Lane, expected: Duration) -> bool {
-        let of_function = self.calls.iter().filter(|(lane, _)| lane == function);
+    fn has_room_for_call(&self, function: &TaskClass, expected: Duration) -> bool {
+        let of_function = self.calls.iter().filter(|(class, _)| class == function);
         let function_work: Duration = of_function.map(|(_, duration)| *duration).sum();
         let slow_calls = self.calls.iter().filter(|(_, duration)| *duration >= SLOW_CALL);
 
@@ -115,17 +121,17 @@ impl SetLoad {
             && (expected < SLOW_CALL || slow_calls.count() <= CALLS_PER_MEMBER)
     }
 
-    pub(super) fn add(&mut self, lane: &Lane, cost: Cost) {
+    pub(super) fn add(&mut self, class: &TaskClass, cost: Cost) {
         self.tasks += 1;
         match cost {
             Cost::Negligible => {}
             Cost::Slot => self.slot_tasks += 1,
-            Cost::Call(expected) => self.calls.push((lane.clone(), expected)),
+            Cost::Call(expected) => self.calls.push((class.clone(), expected)),
         }
     }
 
     /// The reverse of [`SetLoad::add`].
-    pub(super) fn remove(&mut self, lane: &Lane, cost: Cost) {
+    pub(super) fn remove(&mut self, class: &TaskClass, cost: Cost) {
         self.tasks -= 1;
         match cost {
             Cost::Negligible => {}
@@ -133,7 +139,7 @@ impl SetLoad {
             Cost::Call(expected) => {
                 let mut calls = self.calls.iter();
                 if let Some(position) =
-                    calls.position(|(function, duration)| function == lane && *duration == expected)
+                    calls.position(|(function, duration)| function == class && *duration == expected)
                 {
                     self.calls.swap_remove(position);
                 }

@@ -14,7 +14,7 @@ use tally_model::{Change, Instant, Layer, NodeId, PlatformConfig, Precondition, 
 
 use super::flight::{Placement, TaskTracker};
 use super::room::{Cost, Route, max_tasks};
-use super::turns::Lane;
+use super::turns::TaskClass;
 use super::{Command, Scheduler};
 use crate::admin::RERAISE_INTERVAL;
 use crate::fleet::{Led, Unready, leader_key};
@@ -163,20 +163,20 @@ impl Sets {
             .sum()
     }
 
-    /// The set with the fewest tasks in flight that has room for one more of `lane`. One that has lost a replica comes later:
-    /// it may be changing its leader, and has no vote to spare. One that cannot order comes last.
+    /// The set with the fewest tasks in flight that has room for one more of `class`. One that has lost a replica
+    /// comes later: it may be changing its leader, and has no vote to spare. One that cannot order comes last.
     pub(super) fn least_loaded(
         &self,
         now: Instant,
         layer: Layer,
         tasks: &TaskTracker,
-        lane: &Lane,
+        class: &TaskClass,
         cost: Cost,
     ) -> Option<Placement> {
         self.available(now, layer)
             .filter(|(set, route)| {
                 let load = tasks.load_of(set.record.id);
-                load.is_none_or(|load| load.has_room(&self.config, lane, cost, *route))
+                load.is_none_or(|load| load.has_room(&self.config, class, cost, *route))
             })
             .min_by_key(|(set, route)| {
                 let has_lost_replica = !set.lost_replicas.is_empty();

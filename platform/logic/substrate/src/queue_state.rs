@@ -9,7 +9,7 @@ use crate::{MessageId, message::State};
 
 /// The messages of one queue, by state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Lane {
+pub(crate) struct QueueState {
     pub(crate) policy: Policy,
     /// Queues whose dead letters come here.
     pub(crate) dead_letter_sources: BTreeSet<QueueId>,
@@ -21,7 +21,7 @@ pub(crate) struct Lane {
     delayed: BTreeSet<(Instant, MessageId)>,
 }
 
-impl Lane {
+impl QueueState {
     /// The same queue without messages.
     pub(crate) fn emptied(&self) -> Self {
         Self {
