@@ -1,21 +1,41 @@
-//! Checks a history against what the service promises. Equal inputs give equal reports, byte for byte, unless a search runs
-//! out of time.
+//! Checks a history against what the service promises. Equal inputs give equal reports, byte for byte, unless a search
+//! runs out of time. `tally-runner` turns the report into a verdict. The terms of `tally-core` and `tally-history`
+//! apply.
 //!
-//! Each promise has a [`Checker`], whose result is valid, violated or cannot tell:
+//! # Terms
+//!
+//! - A *checker* tests one promise. Its result is *valid*, *violated* or *cannot tell*.
+//! - A *finding* counts one kind of problem, and keeps its first examples.
+//! - A trial is *unsafe* if data was lost or corrupted, and *broken* if another promise was violated. Otherwise it is
+//!   *incomplete* if a checker cannot tell, or else *clean*.
+//! - A *gap* is a defect of the record itself, such as a torn tail or missing lines. Gaps are Tally's fault, and make a
+//!   trial incomplete.
+//!
+//! # Checkers
 //!
 //! | checker | promise | findings |
 //! |---|---|---|
 //! | responses | responses pass their checks | *unmet* (broken) |
 //! | availability | the service serves again after its faults | *outage* (broken) |
-//! | durability | acknowledged writes are found when they are read back | *lost*, *wrong*, *duplicated* (unsafe); *late* (clean, or *non-monotonic* under read-your-writes) |
+//! | durability | acknowledged writes are found later | *lost*, *wrong*, *duplicated* (unsafe); *late* (clean) |
+//! | atomicity | interrupted writes are complete or absent | *wrong*, *duplicated* (unsafe) |
 //! | delivery | listeners get the messages that they are owed | *lost*, *duplicated* (unsafe); *reordered* (broken) |
-//! | register | the reads and writes of each key are linearizable | *wrong*, *conflicting* (unsafe) |
-//! | one per load with a `model` | see `tally_consistency` | *lost*, *duplicated*, *wrong*, *conflicting* (unsafe) |
+//! | one per load with a `model` | see `tally-consistency` | *lost*, *duplicated*, *wrong*, *conflicting* (unsafe) |
 //!
-//! A checker is one file and one line in [`Registry::default`], or a call of [`Registry::add_checker`] from another crate. It
-//! reports violations under one of the common names of [`CheckReport`], or as an [`Anomaly`] with a name of its own.
+//! Under read-your-writes, a late write is *non-monotonic* (broken). `iterations` and `shards` keep a trial from
+//! passing if it did not test what it was meant to, and `accesses` if Tally no longer checks what it recorded.
 //!
-//! Gaps in the record itself, such as a torn tail or missing lines, are Tally's fault and make the result *incomplete*.
+//! A checker is one file and one line in [`Registry::default`], or a call of [`Registry::add_checker`] from another
+//! crate. It reports violations under one of the common names of [`CheckReport`], or as an [`Anomaly`] with a name of
+//! its own.
+//!
+//! # Example
+//!
+//! A service acknowledges a write, is killed, and no longer has the write when it is read back. `Registry::check`
+//! creates every [`Checker`] and passes each line of the history to `Checker::observe`, where the durability checker
+//! joins the write with its read-backs. In `Checker::finish`, it gets the request and the responses as evidence from
+//! `Trial::fetch`, and adds them to the `Finding` in `CheckReport::lost`. `CheckReport::judge` then returns
+//! `Safety::Unsafe`.
 
 mod accesses;
 mod atomicity;

@@ -1,8 +1,7 @@
 //! Checks each load that has a consistency `model`, such as a register or a queue.
 //!
 //! `tally_consistency` finds the violations. This module gives it the recorded operations, attaches the requests and
-//! responses as evidence, and adds a *doubt* (a reason for "cannot tell") if the load did not put the model to the
-//! test.
+//! responses as evidence, and adds a doubt if the load did not put the model to the test.
 
 mod coverage;
 mod recorded;

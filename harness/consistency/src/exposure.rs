@@ -1,5 +1,5 @@
-//! The coverage of a history, called its *exposure*: the situations in which a violation would have shown. A history
-//! that lacks them proves nothing, even if the checker finds no violation.
+//! Counts the situations that make up the exposure of a history. A history that lacks them proves nothing, even if the
+//! checker finds no violation.
 
 use crate::history::{History, Operation, Outcome};
 

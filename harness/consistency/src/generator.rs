@@ -1,5 +1,4 @@
-//! The interface of a generator, which chooses the operations of a load. Times are nanoseconds since the start of the
-//! trial.
+//! The interface of a generator. Times are nanoseconds since the start of the trial.
 //!
 //! A purely random mix would test little at a low rate. So a generator begins with one operation of each kind that its
 //! checker needs, and tries to have acknowledged data in place that each fault could lose.

@@ -1,7 +1,28 @@
-//! Consistency models: their operations, generators, checkers and coverage. No IO and no clock.
+//! Consistency models: their operations, generators, checkers and coverage. No IO and no clock. `tally-load` sends the
+//! operations, and `tally-checkers` brings their record back here. The terms of `tally-core` apply.
 //!
-//! Build a [`History`] from [`Entry`]s or [read one of Jepsen's](jepsen::read), then [`check`] it. A new model is a file in
-//! `models/` that implements [`Model`], and a line in the list below.
+//! # Terms
+//!
+//! - A *model* is a data type that the service must behave like, such as a register, a queue or a lock, together with
+//!   the guarantees that the service promises.
+//! - A *key* names one instance of that type. A *function* is a kind of operation, such as `read` or `add`.
+//! - A *generator* chooses the operations of a load. A *call* is one that it has chosen, with its arguments.
+//! - A *history* has the operations of one model, each with its start, its end and its outcome.
+//! - A *final read* comes after the service had time to converge, so what it misses is lost.
+//! - An *anomaly* is a kind of violation, such as a lost element or a lock with two holders.
+//! - The *exposure* of a history is its coverage: the situations in which a violation would have shown.
+//!
+//! # Example
+//!
+//! For a load with `model = "set"`, `AnyModel::named` finds the model, and `Model::generator` makes its `Generator`.
+//! `Generator::next` returns a `Call` that adds 7 to a key, and `Generator::observe` learns that the service
+//! acknowledged it. After the load, `Generator::final_reads` asks for a read of each key.
+//!
+//! Each operation then becomes an [`Entry`] of a [`History`]; you can also [read one of Jepsen's](jepsen::read). If the
+//! final read lacks 7, [`check`] returns a `Report` with a `Violation` of the kind `Anomaly::Lost`, which cites the
+//! read and the add. If nothing is violated, `exposure` counts the adds that were read back, to show what was tested.
+//!
+//! A new model is a file in `models/` that implements [`Model`], and a line in the list below.
 
 mod budget;
 mod call;

@@ -1,4 +1,4 @@
-//! The interface of a consistency model, such as a register, a queue or a lock.
+//! The interface of a consistency model.
 //!
 //! A [`Kind`] declares the operations and how an experiment configures them. A [`Model`] adds the guarantees that the
 //! service promises, generates the operations of a load, and checks their history.

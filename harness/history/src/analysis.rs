@@ -2,10 +2,8 @@
 //!
 //! Memory does not grow with the number of requests: each takes 56 bytes of a temporary file.
 //!
-//! Each request becomes a compact *row*. Requests with the same endpoint, node, status and cause of failure share a
-//! *class*, which the row refers to by index. A request is *due* when the schedule says to send it, and its *arrival*
-//! is when its successful response is complete. A fault's *impact window* has the due times of the requests that the
-//! fault can have harmed.
+//! A request's *arrival* is when its successful response is complete. A fault's *impact window* has the due times of
+//! the requests that the fault can have harmed.
 //!
 //! That includes requests in flight when the fault hit. One that was due more than a second earlier counts only if it
 //! is an open stream, or lost its connection during the fault.
@@ -465,7 +463,6 @@ impl Analysis {
         }
     }
 
-    /// A metric that the workload or a plug-in provides.
     fn workload_or_plugin_number(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
         let last_due = (self.rows.count > 0).then_some(self.rows.last_due);
         let last = last_due.max(self.last_arrival);

@@ -2,10 +2,10 @@
 //!
 //! `docs/reference/recovery.md` has the promise to users, and `harness/runner/src/run/verdicts/laws.rs` the laws.
 //!
-//! A *group* is a set of requests that is judged on its own: a whole load, one of its steps, or its requests to one
-//! node. Its history is divided into *periods* that do not overlap, so an outage is observed only once. `detect` finds
-//! the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge` holds each
-//! outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected of.
+//! The history of each group is divided into *periods* that do not overlap, so an outage is observed only once.
+//! `detect` finds the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge`
+//! holds each outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected
+//! of.
 
 mod blame;
 mod detect;

@@ -1,4 +1,26 @@
-//! The run directory, the history of operations in it, and the metrics computed from that.
+//! The run directory, the history of operations in it, and the metrics computed from that. A trial writes these files;
+//! checkers and reports read them. The terms of `tally-core` apply.
+//!
+//! # Terms
+//!
+//! - The *history* is the record of every request of a trial, with its times and its *outcome*: ok, fail or unknown.
+//! - A request is *due* when the schedule says to send it. Its *lag* is the time from then until it was sent.
+//! - A *read-back* is a later read of a write. It is a *miss* if it finds the write absent, changed or duplicated.
+//! - The *contract* says what checkers have to examine and may assume; the *promises*, what the service is held to.
+//! - A *window* is a part of a trial. It has the requests that were due in it, whenever they were sent or answered.
+//! - A *row* is the compact form of a request. Its *class* is its endpoint, node, status and cause of failure.
+//! - The rule for outages judges each *group* of requests on its own: a load, one step, or its requests to one node.
+//! - An *outage* is a time in which more requests of a group failed than its *error budget* explains. Its *suspects*
+//!   are the faults that may have caused it, and its *deadline* is when it has to be over.
+//! - The *overtime* is the time for which a load goes on after its planned end, while an outage is undecided.
+//! - *Coverage* counts the situations in which a violation would have shown. A *doubt* says why a checker cannot tell.
+//!
+//! # Example
+//!
+//! For the experiment `burst`, `RunWriter::create` makes the directory below, and `RunWriter::trial` returns the
+//! `TrialWriter` that appends each `RequestRecord` to the history. Later, `RunReader::trials` gives a `TrialReader`.
+//! `Analysis::read` turns its requests into rows, from which `Analysis::summary` computes counts and latencies. To find
+//! the outages, pass each `Line` of `read_history` to `Timeline::add`, and then call `Timeline::outages`.
 //!
 //! ```text
 //! runs/
@@ -6,22 +28,22 @@
 //!   burst/20260101T101500Z-4f2a/
 //!     run.json experiment.toml resolved.json plan.json env.json repro.sh    phase 0, before the first request
 //!     trials/0001/                                                          phase 1, as it happens
-//!       history.jsonl.zst        every operation and read-back; see `read_history`
-//!       faults.jsonl series.jsonl   the fault log and samples; workload.jsonl for a Kubernetes workload; files of plug-ins
-//!       roles.jsonl              of a cluster: which nodes had which role
-//!       usage.jsonl              of programs: their memory and CPU time
-//!       contract.json            of a service: what its checkers have to examine, and may assume
-//!       rehearsal.json           with a read-back: what its checks were seen to detect
-//!       promises.json            the deadline for recovery and the error budgets
-//!       latency.hdr lag.hdr      HdrHistogram interval logs, made from the history
-//!       plan.json                what this trial was to send, from trial 2 on: each is drawn from its own seed
-//!     data-0001/PROGRAM/                                                    the programs' data, unless the trial passed
+//!       history.jsonl.zst             every operation and read-back; see `read_history`
+//!       faults.jsonl series.jsonl     the fault log and samples; beside them, the files of plug-ins
+//!       roles.jsonl workload.jsonl    of a cluster: which nodes had which role; of a Kubernetes workload: its events
+//!       usage.jsonl                   of programs: their memory and CPU time
+//!       contract.json                 of a service: its contract
+//!       rehearsal.json                with a read-back: what its checks were seen to detect
+//!       promises.json                 the deadline for recovery and the error budgets
+//!       latency.hdr lag.hdr           HdrHistogram interval logs, made from the history
+//!       plan.json                     what this trial was to send, from trial 2 on: each is drawn from its own seed
+//!     data-0001/PROGRAM/                                                    programs' data, unless the trial passed
 //!     check.json results.json summary.txt report.html BLAKE3SUMS            phase 2, after analysis
 //! ```
 //!
-//! Documents are written to a temporary file, synced and renamed; the history consists of independent zstd frames of at most a
-//! second, so that a crash leaves a readable prefix. Every writer masks registered secrets, and creates files that only their
-//! owner can read.
+//! Documents are written to a temporary file, synced and renamed; the history consists of independent zstd frames of at
+//! most a second, so that a crash leaves a readable prefix. Every writer masks registered secrets, and creates files
+//! that only their owner can read.
 
 mod aftermath;
 mod analysis;

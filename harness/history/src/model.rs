@@ -1,7 +1,6 @@
 //! What the history holds about a load with a `model`.
 //!
-//! A model is the data type that the service must behave like, such as a queue or a lock. A consistency checker
-//! compares the recorded inputs and outputs with it.
+//! A checker of `tally-consistency` compares the recorded inputs and outputs with that model.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

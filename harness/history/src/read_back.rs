@@ -1,7 +1,4 @@
 //! The history line for one read-back of a write.
-//!
-//! A *read-back* is a later read that checks whether a write is still there. A *miss* is a read-back that finds the
-//! write absent, changed or duplicated.
 
 use std::ops::Not;
 

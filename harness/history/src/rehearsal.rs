@@ -1,7 +1,7 @@
 //! `rehearsal.json` of a trial: what each read-back check was seen to detect.
 //!
-//! A read-back check looks for an acknowledged write. In a *rehearsal*, Tally evaluates the check before and after a
-//! request, to learn whether the check can see the effect of that request at all.
+//! In a *rehearsal*, Tally evaluates such a check before and after a request, to learn whether the check can see the
+//! effect of that request at all.
 
 use serde::{Deserialize, Serialize};
 

@@ -29,7 +29,6 @@ pub struct Scrape {
     pub error: Option<String>,
 }
 
-/// The scrapes of a trial.
 #[derive(Debug, Default)]
 pub(crate) struct Scrapes(pub(crate) Vec<Scrape>);
 

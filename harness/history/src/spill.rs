@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{HistoryError, Result};
 
-/// Records per page.
 const RECORDS_PER_PAGE: u64 = if cfg!(test) { 4 } else { 1_024 };
 /// Pages in memory. A page's slot is its number modulo this, which is prime so that evenly spaced pages rarely collide.
 const CACHED_PAGES: u64 = 61;

@@ -1,7 +1,6 @@
 //! Time windows of a trial, as faults divide it.
 //!
-//! A request belongs to the window in which it was *due*, no matter when it was sent or answered. Windows of overlapping
-//! faults overlap, and a request counts in each.
+//! Windows of overlapping faults overlap, and a request counts in each.
 
 use serde::{Deserialize, Serialize};
 

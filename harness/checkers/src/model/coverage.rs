@@ -1,7 +1,7 @@
 //! Decides whether a load really tested its consistency model.
 //!
-//! A history without violations proves little if, for example, no write from before a fault was read after it.
-//! *Coverage* counts such situations. If a required one never occurred, the result is "cannot tell".
+//! A history without violations proves little if, for example, no write from before a fault was read after it. If a
+//! situation that its coverage requires never occurred, the result is "cannot tell".
 
 use tally_consistency::{Exposure, Operation, Outcome, Report, exposure};
 use tally_history::{Coverage, Doubt, FaultRecord, Window};

@@ -1,4 +1,4 @@
-//! Sorts requests into classes with the same endpoint, node, status and cause of failure.
+//! Sorts requests into their classes.
 //!
 //! A trial has millions of requests but few classes, so the compact row of a request stores only the index of its
 //! class.

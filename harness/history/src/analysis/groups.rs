@@ -1,7 +1,6 @@
 //! Computes the [`Breakdown`] of a trial: its results by load, by node and by endpoint.
 //!
-//! Requests are already sorted into *classes* with the same endpoint, node, status and cause of failure. Each group of
-//! the breakdown is a set of classes.
+//! Requests are already sorted into classes, so each `Group` of the breakdown is a set of classes.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Computes for each fault the time to detect it, the time to recover, the longest gap between successful
 //! responses, and the longest wait of a request.
 //!
-//! It also reports their *coverage*: whether the situations occurred without which these times mean nothing, such as
-//! requests during the fault. A plug-in's trial has none.
+//! It also reports their coverage, such as the requests during the fault, without which these times mean nothing. A
+//! plug-in's trial has no coverage.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The rows of a trial in bounded memory: all but the latest go to an unnamed temporary file, in sorted chunks.
 //!
-//! A *row* is the compact form of one request. Queries find rows by their due time, and load one chunk at a time.
+//! Queries find rows by their due time, and load one chunk at a time.
 
 use std::fs::File;
 use std::io;

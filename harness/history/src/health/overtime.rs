@@ -1,7 +1,7 @@
-//! Decides which loads go on after their planned end, because the verdict on an outage is still open.
+//! Decides which loads go into overtime, because the verdict on an outage is still open.
 //!
-//! That extra time is the *overtime*. For example, if the service still fails when the load ends and its deadline is 10
-//! s away, only further requests can show whether it recovers in time.
+//! For example, if the service still fails when the load ends and its deadline is 10 s away, only further requests can
+//! show whether it recovers in time.
 //!
 //! A *streak* is the time for which a service has worked since an outage.
 

@@ -1,9 +1,7 @@
-//! What counts as healthy in a group, which is a load, one of its steps, or its requests to one node.
+//! What counts as healthy in a group of requests.
 //!
 //! Only the experiment file says how many requests may fail. The *baseline*, the requests before the first fault, shows
 //! what is slow, and whether the allowed errors come in bursts.
-//!
-//! A *slot* counts the requests of a group that were sent at about the same time.
 
 use std::time::Duration;
 

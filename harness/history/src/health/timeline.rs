@@ -1,7 +1,7 @@
 //! Counts successes and failures over time. The size of the result does not depend on the number of requests.
 //!
-//! Requests are counted in short *slots* of time, separately for each *group*: a whole load, one of its steps, or its
-//! requests to one node. Outages and recoveries are found from these counts.
+//! Requests are counted in short *slots* of time, separately for each group. Outages and recoveries are found from
+//! these counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

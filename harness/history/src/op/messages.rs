@@ -1,5 +1,4 @@
-//! What a request records for the check of deliveries. A message is known by the number in its `{{ id }}`, and a socket by the
-//! number of the request that opened it.
+//! What a request records for the check of deliveries. `delivery.rs` says how messages and sockets are known.
 
 use serde::{Deserialize, Serialize};
 

@@ -134,7 +134,6 @@ impl<'a> States<'a> {
             .map_or(self.by_symbol.len(), |prefixes| prefixes.places.len())
     }
 
-    /// The number of cached transitions.
     pub(super) fn cached_transitions(&self) -> usize {
         self.prefixes
             .as_ref()
