@@ -1,8 +1,4 @@
 //! The input of a comparison: stored runs, grouped into arms.
-//!
-//! An arm is one of the configurations that are compared, such as the old or the new version of a service. A run has
-//! one or more trials. A trial's plan is its schedule of requests; trials of different arms with the same seed and
-//! plan are compared as a pair.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,4 @@
 //! The claims from which a verdict follows.
-//!
-//! A claim is a statement about a trial, such as "this expectation holds" or "this fault took effect". It held, was
-//! violated, or is unknown. The worst claim decides the verdict of the run.
 
 use serde::{Deserialize, Serialize};
 use tally_history::InvalidReason;

@@ -1,10 +1,7 @@
 //! Compares arms: their results, how certain the differences are, and whether the arms can be compared at all.
 //!
-//! The trial is the unit: requests of one trial are not independent, so every metric is computed per trial and arms are compared
-//! over trials. The first arm is the baseline.
-//!
-//! An arm is one of the configurations that are compared. A trial's plan is its schedule of requests, identified by
-//! a fingerprint. Only plans that ran on every arm are compared.
+//! The trial is the unit: requests of one trial are not independent, so every metric is computed per trial and arms are
+//! compared over trials. Only plans that ran on every arm are compared.
 
 mod fairness;
 mod gate;

@@ -1,7 +1,4 @@
 //! The results of a comparison, as its `results.json` stores them.
-//!
-//! An arm is one of the configurations that are compared; the first arm is the baseline. A gate is a limit on the
-//! difference from the baseline, such as `p99 > +10%`.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Extra;

@@ -1,4 +1,4 @@
-//! An *incident* is an outage, a loss of writes or another failure, together with what happened around it.
+//! The incidents of a trial, and their events.
 
 use serde::{Deserialize, Serialize};
 use tally_history::{TrialTime, Window};

@@ -1,7 +1,33 @@
-//! Reports on a run and on a comparison of runs.
+//! Reports on a run and on a comparison of runs. `tally-runner` decides the verdict; this crate has the stored form of
+//! the results, compares runs, and renders both. The terms of `tally-core` and `tally-history` apply.
 //!
-//! `sections` writes each section once, into a [`Document`]; the files in `format` render it. A report is a pure function of the
-//! stored results, so a run directory can be rendered again at any time. A plug-in adds sections through [`Sections`].
+//! `sections` writes each section once, into a [`Document`]; the files in `format` render it. A report is a pure
+//! function of the stored results, so a run directory can be rendered again at any time. A plug-in adds sections
+//! through [`Sections`].
+//!
+//! # Terms
+//!
+//! - A *claim* is a statement about a trial, such as "this expectation holds" or "this fault took effect". It held, was
+//!   violated, or is unknown. The worst claim decides the verdict of the run.
+//! - An *incident* is an outage, a loss of writes or another failure, together with what happened around it.
+//! - An *arm* is one of the configurations that are compared, such as the old or the new version of a service. It has
+//!   one or more runs. The first arm is the *baseline*.
+//! - A trial's *plan* is its schedule of requests, identified by a fingerprint.
+//! - A *pair* has one trial of each arm, all with the same seed and plan.
+//! - A *gate* is a limit on the difference from the baseline, such as `p99 > +10%`. It decides the exit code.
+//! - A *family* is the set of an arm's metrics whose intervals are widened to hold 95 % jointly, so that more metrics
+//!   do not cause more false alarms.
+//!
+//! # Example
+//!
+//! The `results.json` of a run is a `RunReport`, with a `TrialReport` for each trial. `html` passes it to
+//! `sections::run`, which writes paragraphs, tables and charts into a `Document`, and `to_html` renders that as one
+//! page. `text` and `markdown` render a `Document` too.
+//!
+//! To compare two versions of a service, load each stored run with `ComparedRun::read`, and put the runs of each
+//! version into an `Arm`. `Comparison::of` returns `NotComparable` if, for example, their faults differ. Otherwise it
+//! computes each metric per trial, and estimates the `Difference` from the baseline with an interval.
+//! `Comparison::apply_gates` judges the gates, and `comparison_html` renders the result.
 
 mod arm;
 mod capacity;

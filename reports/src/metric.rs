@@ -1,8 +1,4 @@
 //! The metrics of a comparison: how each is computed per trial, its median on every arm, and its difference from the baseline.
-//!
-//! An arm is one of the configurations that are compared; the first arm is the baseline. A family is the set of an
-//! arm's metrics whose intervals are widened to hold 95 % jointly, so that more metrics do not cause more false
-//! alarms.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Function::{self, Max, Median, Value};

@@ -1,6 +1,4 @@
 //! Computes when each request of a load pattern is due, in integer nanoseconds.
-//!
-//! The pattern is cut into *pieces*: time intervals with one arrival process each.
 
 use std::sync::Arc;
 

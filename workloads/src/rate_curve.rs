@@ -1,4 +1,4 @@
-//! The rate curve of a load pattern: time intervals with one arrival process each.
+//! Cuts a load pattern into the pieces of its rate curve.
 //!
 //! Times are nanoseconds since the start of the warm-up.
 

@@ -1,6 +1,6 @@
 //! Charts of a comparison over time: one panel per arm, on one scale.
 //!
-//! An arm is one of the configurations that are compared. Each line is a median over its trials.
+//! Each line is a median over the trials of its arm.
 
 use tally_history::Second;
 

@@ -11,7 +11,6 @@ use super::readout::Period;
 pub(crate) struct Band {
     /// `F1`: its number in the fault log.
     pub(crate) label: String,
-    /// Its name.
     name: String,
     /// The fill pattern; see [`Style::Band`].
     pattern: u8,

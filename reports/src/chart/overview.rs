@@ -1,6 +1,4 @@
 //! The chart that opens a comparison: load, ready workers and latency of all arms on one time axis.
-//!
-//! An arm is one of the configurations that are compared.
 
 use super::arms::{longest_trial_seconds, median_over_time, median_per_second, tail_latency, timeline};
 use super::{Arrangement, Axis, Chart, Error, LegendEntry, Line, Point, Style, values};

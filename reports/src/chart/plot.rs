@@ -100,7 +100,6 @@ impl<'a> Plot<'a> {
         }
     }
 
-    /// Draws it.
     pub(crate) fn draw(&self) -> Result<Drawing, Error> {
         let mut svg = String::new();
         // The backend borrows `svg` until the end of this block.

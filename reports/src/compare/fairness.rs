@@ -1,8 +1,8 @@
 //! Which settings must be equal in a comparison, which may differ, and which did.
 //!
-//! Comparing configurations (arms) is unfair if, for example, their faults differ. Each run's `resolved.json` is
-//! flattened into paths and values, such as `phases.drain` and `9 s`. It is walked as plain JSON so that every
-//! setting is compared, including those of plug-ins and of other releases.
+//! Comparing arms is unfair if, for example, their faults differ. Each run's `resolved.json` is flattened into paths
+//! and values, such as `phases.drain` and `9 s`. It is walked as plain JSON so that every setting is compared,
+//! including those of plug-ins and of other releases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,6 @@ fn allowed_differences<'a>(
     }
 }
 
-/// The differences between the environments of the arms.
 pub(super) fn differing_environment(arms: &[Arm]) -> Vec<Differing> {
     let facts = |run: &ComparedRun| {
         let mut facts = flatten(&serde_json::to_value(&run.environment).unwrap_or_default());

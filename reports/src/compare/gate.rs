@@ -1,7 +1,7 @@
 //! Applies gates to a comparison. A gate passes only if the arm is shown to be within its limit, and fails if it is shown beyond.
 //!
-//! A gate is a limit on the difference from the baseline, such as `p99 > +10%`. With that gate, bounds of +12 % and +20 % fail,
-//! bounds of -3 % and +8 % pass, and bounds of +5 % and +20 % need more trials.
+//! With the gate `p99 > +10%`, bounds of +12 % and +20 % fail, bounds of -3 % and +8 % pass, and bounds of +5 % and
+//! +20 % need more trials.
 
 mod value;
 

@@ -1,6 +1,4 @@
 //! The result of a comparison in a few sentences that can be read on their own.
-//!
-//! An arm is one of the configurations that are compared; the first arm is the baseline.
 
 use super::fairness::TARGET_FACT;
 use crate::arm::Arm;

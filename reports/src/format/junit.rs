@@ -1,7 +1,4 @@
 //! JUnit XML for CI systems: a suite per experiment or arm, a case per expectation and per other claim that did not hold.
-//!
-//! An arm is one of the configurations that are compared. A claim is a statement on which the verdict rests, such as
-//! "this fault took effect".
 
 use minijinja::value::Serde;
 use minijinja::{Value, context};

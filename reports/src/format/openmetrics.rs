@@ -20,7 +20,6 @@ pub(super) const FORMAT: Format = Format {
     render_comparison: None,
 };
 
-/// Labels of a sample.
 type Labels = Vec<(&'static str, String)>;
 
 /// A value with its labels.

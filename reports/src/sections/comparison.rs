@@ -1,7 +1,4 @@
 //! The report on a comparison: the result, a chart of all arms, and then the numbers.
-//!
-//! An arm is one of the configurations that are compared; the first arm is the baseline. A gate is a limit on the
-//! difference from the baseline.
 
 use crate::arm::{Arm, ArmTrials};
 use crate::chart::{self, Chart};

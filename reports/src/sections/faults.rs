@@ -151,7 +151,6 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
     has_no_availability_result && fault.aftermath.deadline.is_some() && !fault.failing_by_load.is_empty()
 }
 
-/// A fault in one line.
 pub(super) fn summary_line(trial: &TrialReport, fault: &FaultRecord) -> Text {
     let (tone, word) = verification_badge(fault);
     let mut result = if let Some(problem) = why_unverified(fault) {

@@ -14,7 +14,6 @@ const PERCENTILES: [u8; 7] = [0, 1, 25, 50, 75, 99, 100];
 /// The seed of the files in `workloads/traces`.
 pub const SYNTHETIC_SEED: u64 = 2019;
 
-/// The load profile of a function.
 struct LoadProfile {
     name: &'static str,
     trigger: &'static str,

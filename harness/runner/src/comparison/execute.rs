@@ -1,7 +1,4 @@
 //! Runs every trial of every arm and keeps the comparison's record.
-//!
-//! An *arm* is a variant of the experiment. A *pair* is one round, in which every arm runs one trial with the same
-//! seed.
 
 use std::path::PathBuf;
 

@@ -1,6 +1,4 @@
 //! Finds stored runs and comparisons by name and sorts them into arms.
-//!
-//! An *arm* is one side of a comparison: the runs of one variant of an experiment.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,6 +1,4 @@
 //! The order of a comparison's trials.
-//!
-//! An *arm* is a variant of the experiment. A *pair* is one round, in which every arm runs one trial.
 
 use tally_config::CompareOrder;
 use tally_workloads::Stream;

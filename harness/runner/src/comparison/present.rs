@@ -1,7 +1,4 @@
 //! Writes a comparison as text, page and JSON.
-//!
-//! An *arm* is one of the variants that are compared. A *gate* is a condition on their difference that decides the
-//! exit code.
 
 use std::path::{Component, Path, PathBuf};
 

@@ -1,8 +1,8 @@
 //! The number of pods over time: as recorded in a trial, or as another autoscaler would have set it under the same
 //! load.
 //!
-//! A *reconcile*, or *sync*, is one decision of a HorizontalPodAutoscaler (HPA). The *live* autoscaler is the one
-//! that ran in the trial. An `AverageObject` holds the settings of an HPA. Times are in nanoseconds.
+//! The *live* autoscaler is the one that ran in the trial. An `AverageObject` holds the settings of an HPA. Times are
+//! in nanoseconds.
 
 use std::time::Duration;
 
@@ -31,7 +31,6 @@ struct Step {
 pub(super) struct PodCounts(Vec<Step>);
 
 impl PodCounts {
-    /// The recorded counts.
     pub(super) fn recorded(sizes: &[(u64, Size)]) -> Self {
         let step = |&(at, size): &(u64, Size)| Step {
             at,

@@ -1,7 +1,7 @@
 //! Extracts from a trial's record what its Kubernetes autoscaler saw and decided, so that other settings can be
 //! replayed.
 //!
-//! A *reconcile*, or *sync*, is one decision of the autoscaler. Times are nanoseconds since the trial began.
+//! Times are nanoseconds since the trial began.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,5 @@
 //! Judges a finished trial from its files: runs the checkers over its history of requests, evaluates the
 //! expectations, and builds the trial's report.
-//!
-//! Every finding becomes a *claim*: a statement that held, was violated, or is unknown. The worst claim decides the
-//! verdict. A *disturbance*, such as a busy machine, can turn a violation into unknown.
 
 use std::path::Path;
 

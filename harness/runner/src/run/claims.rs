@@ -1,8 +1,7 @@
-//! Turns the findings of a trial into *claims*: statements that held, were violated, or are unknown. The worst claim
-//! decides the verdict.
+//! Turns the findings of a trial into claims.
 //!
 //! Each `of_...` function makes the claims for one source: the checkers that examine the history of requests, an
-//! expectation, the faults, or a program that crashed. A checker's *doubt* says why it could not decide.
+//! expectation, the faults, or a program that crashed.
 
 use tally_checkers::{AVAILABILITY, CheckReport, Safety};
 use tally_history::{FaultRecord, Validity};

@@ -23,7 +23,6 @@ pub(super) struct Trials {
     pub(super) judgements: Vec<Judgement>,
     /// The number of each trial that did not finish, with the reason.
     pub(super) problems: Vec<(u32, String)>,
-    /// The data directories that were kept.
     pub(super) kept_data_directories: Vec<String>,
     /// The combined exit code.
     pub(super) exit: Exit,

@@ -1,8 +1,7 @@
 //! Measures the metrics that expectations name, from the record of a finished or running trial.
 //!
-//! An *expectation* is a condition in the experiment file, such as a limit on p99 latency. It applies to a *window*:
-//! the requests that were due in some spans of time, such as during a fault. This file finds the window and the
-//! values, and `decide` turns them into a result. A value is none if the trial gives no evidence for it.
+//! An expectation applies to a window, such as the time during a fault. This file finds the window and the values, and
+//! `decide` turns them into a result. A value is none if the trial gives no evidence for it.
 
 mod decide;
 mod disturbance;
@@ -31,7 +30,6 @@ pub(super) struct Evaluator<'a> {
     pub(super) disturbances: &'a [Disturbance],
 }
 
-/// The measure phase of a plan.
 pub(super) fn measure_window(plan: &Plan) -> Window {
     Window {
         from: plan.measure_start(),
@@ -56,7 +54,6 @@ impl Evaluator<'_> {
         lines
     }
 
-    /// Judges one expectation.
     pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
         self.judge_in(&self.selected_requests(expectation, plan), expectation, plan)
     }

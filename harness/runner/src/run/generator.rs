@@ -1,9 +1,6 @@
 //! How well the load generator kept its schedule.
 //!
-//! The *lag* of a request is the time from when it was due until it was sent.
-//!
-//! A *lane* is one run of the generator: one for all open loads, and one for each closed load. An *agent* is another
-//! process that sends part of the load.
+//! The figures come from the reports of its lanes: one for all open loads, and one for each closed load.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The interface through which the runner starts a system under test (a *target*), so that it depends on no
-//! particular kind of target.
+//! The interface through which the runner starts a target, so that it depends on no particular kind of target.
 
 use std::fmt::Debug;
 use std::path::Path;

@@ -1,9 +1,7 @@
 //! Derives the claims of a stored trial when its history is checked again.
 //!
-//! A *claim* is a statement about a trial that held, was violated, or is unknown; the worst claim decides the
-//! verdict. The history does not show that the machine was busy or that the trial was stopped early. Those facts are
-//! taken from the run's stored report, so that a second check does not blame the service for what the first one
-//! excused.
+//! The history does not show that the machine was busy or that the trial was stopped early. Those facts are taken from
+//! the run's stored report, so that a second check does not blame the service for what the first one excused.
 
 use tally_checkers::CheckReport;
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};

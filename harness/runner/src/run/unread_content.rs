@@ -1,7 +1,7 @@
 //! Warns that a trial with faults checked only that written items exist, and not what they contain.
 //!
-//! A *read-back* is a check with `after`, which fetches an item that was written earlier. If it looks only at the
-//! response's status, an item that a crash has emptied still passes.
+//! If a read-back (a check with `after`) looks only at the response's status, an item that a crash has emptied still
+//! passes.
 
 use tally_config::{Experiment, ServiceCheck};
 use tally_history::FaultRecord;

@@ -32,7 +32,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Stop {
     /// When, in nanoseconds since the trial began.
     pub at: u64,
-    /// Which expectation of the experiment.
     pub(super) expectation_index: usize,
     /// The condition of the expectation, as it is shown in reports.
     condition: String,

@@ -4,8 +4,7 @@
 //! changed it. For example, a maximum latency of 120 ms does not fail a limit of 100 ms if a busy machine can have
 //! added 50 ms.
 //!
-//! A *disturbance* is a cause outside the service, like that busy machine. After a fault, the service has until a
-//! *deadline* to recover, and errors before then are *excused*. In a result, `held` is none for *cannot tell*.
+//! After a fault, errors before the deadline are *excused*. In a result, `held` is none for *cannot tell*.
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};

@@ -1,5 +1,4 @@
-//! Estimates how much a *disturbance* can have changed a metric. A disturbance is a cause of slowness or errors
-//! outside the service, such as a busy machine or a late load generator.
+//! Estimates how much a disturbance can have changed a metric.
 //!
 //! The measured value is widened to an interval that includes the best value that the service may have had otherwise.
 //! An expectation fails only if it fails for that whole interval.

@@ -1,7 +1,6 @@
 //! Adjusts the result of an expectation that selects part of a scenario as `LOAD.NAME`.
 //!
-//! A *scenario* is the sequence of requests (*steps*) that a user goes through in each iteration. `NAME` is a step or
-//! a group of steps.
+//! `NAME` is a step or a group of steps.
 
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Step};
 use tally_history::Selection;
