@@ -1,4 +1,4 @@
-//! `tally serve agent`: a process that sends a share of the load for the harness, the process that runs the experiment.
+//! `tally serve agent`: the agent's side of the pipes.
 //!
 //! The agent reads instructions from standard input and writes its results to standard output. It receives an
 //! assignment, reports that it is ready, waits for the start time, sends its requests, and exits when it is dismissed.

@@ -1,7 +1,4 @@
-//! The harness's side of a trial's agents, the processes that each send a share of the load.
-//!
-//! The group starts them together and collects their results. An agent is *lost* if its results are incomplete or
-//! unreliable, for example because it exited early.
+//! The harness's side of a trial's agents. The group starts them together and collects their results.
 //!
 //! The writes that a lost agent reported are still read back. What its missing reports could explain is not judged:
 //! timings, numbers of requests, and items whose iteration had not ended.

@@ -1,13 +1,29 @@
-//! Agents: processes that each send a share of the plan and report everything to the harness as it happens.
+//! Spreads the load of a trial over several processes, on this host or on a cluster.
 //!
 //! ```text
 //! harness  --instructions, one line of JSON each-->  standard input of `tally serve agent`
 //!          <--frames: results and status----------   its standard output
 //! ```
 //!
-//! The pipes lead to a child process on this host, or to a pod through the Kubernetes API. Reports of agents go into the
-//! same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the plan from a
-//! common start time; responses do not change what they send.
+//! The pipes lead to a child process on this host, or to a pod through the Kubernetes API. Reports of agents go into
+//! the same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the
+//! plan from a common start time.
+//!
+//! # Terms
+//!
+//! The terms of `tally-core` apply, and `tally-trial` defines *lane*.
+//!
+//! - An *agent* is a process that sends a share of the load, and reports everything as it happens.
+//! - The *harness* is here the process that runs the experiment. It sends none of the planned load if agents do.
+//! - An agent is *lost* if its results are incomplete or unreliable, for example because it exited early.
+//!
+//! # Example
+//!
+//! With `--agents 2`, `AgentGroup::connect` starts two child processes and gives each an `Assignment`. In each, `serve`
+//! calls a function that derives the plan from the experiment. `Harness::start` reports the hash of that plan, which
+//! must be the same as the harness's, and waits. `AgentGroup::start` then sends both a `TrialStart`. Each agent sends
+//! its share inside `Harness::run`, and passes every result to `Harness::emit` as `Data`, which `AgentGroup::receive`
+//! hands to the load. `AgentGroup::wait` returns when both have sent their share or are lost.
 
 mod agent;
 mod group;

@@ -84,7 +84,7 @@ pub struct Data {
     pub body: Vec<u8>,
 }
 
-/// The report of one *lane*: a run of the load generator. A trial may have several lanes at once.
+/// The report of one lane.
 #[derive(Debug)]
 pub struct LaneReport {
     /// The agent that ran it; none for this process.
@@ -122,7 +122,6 @@ pub(crate) enum Status {
 }
 
 impl Frame {
-    /// The bytes of the frame.
     pub(crate) fn encode(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
         let (kind, body) = match self {

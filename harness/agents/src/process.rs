@@ -44,7 +44,6 @@ pub(super) struct AgentProcess {
 }
 
 impl AgentProcess {
-    /// Starts the process.
     pub(super) fn start(name: String, command: &mut Command) -> Result<Self, String> {
         // In its own process group, because Ctrl-C should reach only the harness, which still needs the agent's reports.
         let command = command.process_group(0);

@@ -1,7 +1,4 @@
 //! Runs a probe or a setup step against one node.
-//!
-//! An action is a call (a request, a command, or a test for a label) and an optional condition on its reply, which the
-//! experiment writes under the key `that`.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

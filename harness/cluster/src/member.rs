@@ -19,7 +19,6 @@ pub struct Member {
     pub(crate) name: String,
     /// The name that it shares with its peers.
     pub(crate) group: String,
-    /// The readiness probe.
     pub(crate) ready: Option<Action>,
     pub(crate) setup: Vec<Action>,
     /// The name of each role, with the probe that succeeds if the node has it.

@@ -1,8 +1,8 @@
 //! Tracks which nodes have which roles, such as `leader`, by running the probes that the experiment defines.
 //!
 //! Nodes are probed when a fault selects its victim by role, and throughout the trial for the report and for clients
-//! that send their requests to the holder of a role. A node claims a role when its probe succeeds. If several nodes
-//! claim the same role, clients prefer the newest claim.
+//! that send their requests to the holder of a role. If several nodes claim the same role, clients prefer the newest
+//! claim.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! The arguments of the capabilities: the basic faults that a target can be asked to inject.
+//! The primitives, which are the arguments of the capabilities.
 
 pub(crate) mod links;
 

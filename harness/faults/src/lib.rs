@@ -1,8 +1,28 @@
-//! The kinds of fault.
+//! The kinds of fault. No kind knows which target it runs on. The terms of `tally-core` apply.
 //!
-//! Each file implements [`tally_config::FaultFamily`] (names, keys, help and the capability that is needed) and
-//! [`tally_core::FaultAction`] (what is done with that capability). The parser, the schema, `tally explain`, `tally doctor` and
-//! the check of Kubernetes permissions follow from [`KINDS`]. No kind of fault knows which target it runs on.
+//! Each kind implements [`tally_config::FaultFamily`] (names, keys, help and the capability that is needed) and
+//! [`tally_core::FaultAction`] (what is done with that capability). The parser, the schema, `tally explain`,
+//! `tally doctor` and the check of Kubernetes permissions follow from [`KINDS`].
+//!
+//! # Terms
+//!
+//! - A *family* is the kinds that one type implements with one set of keys, such as `kill` and `pause`.
+//! - A *trigger* is the disk call at which a fault strikes, such as the third sync of a file.
+//!
+//! # Example
+//!
+//! ```toml
+//! [[fault]]
+//! name = "crash"
+//! kind = "kill"
+//! at = "4s"
+//! for = "500ms"
+//! ```
+//!
+//! The parser finds `kill` in the family `Process`, whose `parse` reads the table and returns `Process::Kill`. When the
+//! fault is due, `build` asks the target for the primitive `ProcessFault::Kill`. With `on = "sync"`, the result is
+//! `Process::KillAt` with a trigger, and the primitive is a `DiskFault`, because only the disk sees the call.
+//! `tests/new_kind.rs` shows how to add a kind.
 
 mod command;
 mod cpu_stress;

@@ -1,5 +1,4 @@
-//! Parses and describes the network faults. The victim is the node that a fault is aimed at, and a link is the traffic
-//! between two nodes, or between the load generator and a node.
+//! Parses and describes the network faults.
 
 mod http;
 mod links;

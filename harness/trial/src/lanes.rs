@@ -1,4 +1,4 @@
-//! Runs the load generator: one lane for all open loads and one for each closed load, each on its own thread.
+//! Runs the lanes of a trial side by side, and ends them.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::error::TrialError;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// One run of the load generator.
+/// What a lane sends, and how it is stopped.
 #[derive(Debug)]
 pub struct Lane<S> {
     /// The requests to send.

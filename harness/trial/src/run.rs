@@ -1,10 +1,5 @@
 //! Runs one trial in real time: starts the system under test, sends the load while faults are injected, and cleans
 //! up.
-//!
-//! Three steps follow the load. The *drain* waits for outstanding results. The *overtime* sends more requests while
-//! an outage lasts, to see whether it ends. The *read-back* checks that acknowledged writes still exist.
-//!
-//! *Agents* are other processes that send the load in place of this one.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,7 +1,4 @@
 //! What the trial loop needs from a system under test. Methods are listed in the order in which the loop calls them.
-//!
-//! A [`Target`] starts the system, the [`Deployment`] is the running system, and its [`Load`] sends the requests.
-//! *Agents* are other processes that send in place of this one. *Time zero* is when the load begins.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;

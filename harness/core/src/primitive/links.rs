@@ -1,6 +1,4 @@
 //! Which links a network fault affects, and in which direction.
-//!
-//! A *link* is the connections from one program to another. The *victims* are the nodes that the fault is aimed at.
 
 use serde::{Deserialize, Serialize};
 

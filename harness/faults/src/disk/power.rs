@@ -1,5 +1,4 @@
-//! Parses what a `power-loss` leaves on the disk (its crash state), and the disk call at which it happens (its
-//! trigger).
+//! Parses what a `power-loss` leaves on the disk (its crash state), and its trigger.
 //!
 //! `state` says what survives of unsynced file contents. `names` says the same of unsynced creations, renames and
 //! removals.

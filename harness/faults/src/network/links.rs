@@ -1,7 +1,4 @@
 //! The keys that choose the links of a network fault on a service: `from`, `ports`, `sets` and `topology`.
-//!
-//! A link is the traffic from a node, or from the load generator (`clients`), to a port of a node. The candidates of a
-//! fault are the nodes among which its victim is chosen.
 
 use serde_json::json;
 use tally_config::{
