@@ -1,7 +1,6 @@
 //! What other threads may tell a running generator: stop, and (closed loop only) that a request has its result.
 //!
-//! Results matter for a server that accepts a request and completes it later. It identifies such a request by a
-//! *ticket*; see [`crate::Options::extract_ticket`].
+//! Results matter for a server that accepts a request and completes it later. It identifies such a request by a ticket.
 
 use std::fmt;
 use std::io;

@@ -17,7 +17,6 @@ const HANDOVER_AGE_NS: u64 = 10_000_000;
 const MAX_BATCH_AGE_NS: u64 = 15_000_000;
 const FULL_BATCH_BYTES: usize = 256 << 10;
 const FULL_BATCH_ITEMS: usize = 1_024;
-/// Capacity of the batch channel.
 const CHANNEL_CAPACITY: usize = 16;
 const INITIAL_SPARE_BATCHES: usize = 4;
 /// The most bytes of responses that may wait for room in that channel.

@@ -1,8 +1,7 @@
 //! The connections of one sending thread, and which of them gets a request.
 //!
-//! A *slot* is an index into the pool's fixed table of connections. An *address* is an index into its list of server
-//! addresses. A connection that is *draining* takes no more requests, and is closed after its last response. Times are
-//! nanoseconds since the start of the run.
+//! An *address* is an index into the pool's list of server addresses. A connection that is *draining* takes no more
+//! requests, and is closed after its last response.
 
 mod owned;
 mod websockets;

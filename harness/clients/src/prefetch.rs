@@ -4,7 +4,7 @@
 //! once are kept here and forwarded later, in full. Requests are made, sent and given back block by block, so that memory holds
 //! what is due soon and what is not resolved yet, whatever the length of the schedule.
 //!
-//! A request is *resolved* once it has its final outcome. The *live channel* is [`Options::live_records`].
+//! The *live channel* is [`Options::live_records`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};
@@ -62,7 +62,6 @@ struct Block {
     /// The [uploads](Source::write_sharing) of the requests that have one, by place.
     uploads: BTreeMap<usize, Vec<Bytes>>,
     slots: Vec<Slot>,
-    /// Requests not resolved yet.
     unresolved: usize,
 }
 
@@ -185,7 +184,6 @@ impl ClaimedRequests {
         &self.block(id).slots[self.place_in_block(id)]
     }
 
-    /// Like `slot`, but mutable.
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
         let held_index = self.held_index(id);
         let place = self.place_in_block(id);
@@ -195,7 +193,6 @@ impl ClaimedRequests {
         }
     }
 
-    /// The bytes of the request.
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
         self.block(id).bytes(self.place_in_block(id))
     }

@@ -77,7 +77,6 @@ pub(crate) fn give_up_core() -> Option<usize> {
     Some(freed_core)
 }
 
-/// Pins this thread to `core`.
 pub(crate) fn pin_to_core(core: usize) {
     let mut affinity = CpuSet::new();
     affinity.set(core);

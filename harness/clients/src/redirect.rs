@@ -73,7 +73,6 @@ pub(crate) struct Followed {
     pub(crate) destination: String,
 }
 
-/// The parts of a request.
 struct RequestParts<'a> {
     method: &'a str,
     path: &'a str,

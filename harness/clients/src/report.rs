@@ -1,6 +1,4 @@
 //! What a run of the generator measured about itself, and what became of every request.
-//!
-//! *Lag* is how long after its intended time a request was sent. It is the generator's delay, not the server's.
 
 use std::borrow::Cow;
 use std::time::Duration;

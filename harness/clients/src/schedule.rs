@@ -1,7 +1,4 @@
 //! Which request is due next: read off the schedule, or decided by the responses.
-//!
-//! Times are nanoseconds since the start of the run. A *ticket* identifies a request that the server has accepted and
-//! completes later; see [`crate::Options::extract_ticket`].
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};

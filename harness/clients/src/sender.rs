@@ -1,9 +1,6 @@
 //! The state machine of a sending thread, which [`crate::dispatch`] drives: when to send, when to read, and how each attempt ends.
 //!
 //! Its [`Supply`] says what is due. Reading stops while a send is near, so a response cannot delay a request.
-//!
-//! Times are nanoseconds since the start of the run. An `id` names a request in the supply, and a `slot` names a connection
-//! in the pool. A *follow-up* is a retry or a redirect.
 
 mod admission;
 mod expiry;
@@ -126,7 +123,6 @@ pub(crate) struct Sender<'a> {
     users_held_until: u64,
     /// The same for retries and redirects.
     follow_ups_held_until: u64,
-    /// When the last request was started.
     last_start: u64,
     /// No scheduled request is sent before this time, so that the next ones go in one batch.
     sends_held_until: u64,
@@ -195,7 +191,6 @@ impl<'a> Sender<'a> {
         })
     }
 
-    /// Opens the first connections.
     pub(crate) fn open_initial_connections(&mut self) {
         for _ in 0..self.options.connections_min.min(self.options.connections_max) {
             if !self.pool.open_ahead(0) {

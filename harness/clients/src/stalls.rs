@@ -1,7 +1,6 @@
 //! The times in which a sending thread stood still, as when Tally is suspended or its container is frozen.
 //!
-//! A request in flight can then neither be written nor read, so that time does not count towards its timeout. Times are
-//! nanoseconds since the start of the run.
+//! A request in flight can then neither be written nor read, so that time does not count towards its timeout.
 
 use std::collections::VecDeque;
 use std::ops::Range;

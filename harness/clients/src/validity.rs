@@ -1,6 +1,4 @@
 //! Whether the generator was punctual enough for a measurement to count.
-//!
-//! *Lag* is how long after its intended time a request was sent.
 
 use std::time::Duration;
 

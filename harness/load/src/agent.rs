@@ -1,4 +1,4 @@
-//! The work of an agent: a separate process that sends a share of the load to a service.
+//! The work of an agent that loads a service.
 //!
 //! The harness calls [`details`] to pack what the agent needs, and the agent runs [`work`]. The agent may be on another
 //! host, so it receives the content of every file instead of its path.

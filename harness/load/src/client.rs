@@ -1,7 +1,6 @@
 //! What every target of a user's service shares: its address, its readiness probe, and the requests to send to it.
 //!
-//! The experiment may name a *driver*: a program of the user's that talks to the service on Tally's behalf. The client
-//! starts and watches it.
+//! If the experiment names a driver, the client starts and watches it.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,5 +1,4 @@
-//! Builds the *contract* of a trial: the stored description of its loads, nodes and faults. It tells the checkers,
-//! which judge the recorded requests afterwards, what to examine and what they may assume.
+//! Builds the contract of a trial.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
-//! Starts a *driver*: a program of the user's that reads operations and writes their results, one JSON line each.
+//! Starts a driver, which reads operations and writes their results, one JSON line each.
 //!
-//! A driver is either the program under test or a client of the service under test. It runs as the child of a
-//! [host](serve_driver), a Tally process that connects its standard streams to a TCP port. The load generator can then
-//! time its operations like any other requests.
+//! A driver is either the program under test or a client of the service under test. It runs as the child of its
+//! [host](serve_driver), which connects its standard streams to a TCP port. The load generator can then time its
+//! operations like any other requests.
 
 mod host;
 

@@ -1,8 +1,4 @@
-//! Runs the [overtime](crate::overtime): keeps sending after the planned end, while it is unclear whether the service
-//! recovered from its faults in time.
-//!
-//! A load's outage is *open* until it has either visibly ended or certainly outlasted the recovery deadline. It is then
-//! *decided*, and that load stops.
+//! Runs the [overtime](crate::overtime). An outage that is no longer open is *decided*, and its load stops.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

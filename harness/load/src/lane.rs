@@ -1,7 +1,7 @@
-//! Divides the loads of a trial among concurrent runs of the load generator (*lanes*), and numbers their requests.
+//! Divides the loads of a trial among lanes, and numbers their requests.
 //!
-//! Open-loop loads whose requests can be prepared ahead are sent together by the *shared* run. Every other load has a
-//! *dedicated* run.
+//! Open-loop loads whose requests can be prepared ahead are sent together by the *shared* lane. Every other load has a
+//! *dedicated* one. Either may be divided further among threads and agents.
 
 use bytes::Bytes;
 use tally_clients::{Loop, ScheduledRequest, Source};

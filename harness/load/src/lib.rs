@@ -1,6 +1,43 @@
 //! The load on a user's service, wherever that runs: requests, scenarios and models, their outcomes, and the read-back.
+//! It implements the trait `Load` of `tally-trial`, sends through `tally-clients`, and writes the history that the
+//! checkers judge.
 //!
-//! A target creates a [`ServiceClient`] with the addresses of its nodes.
+//! # Terms
+//!
+//! The terms of `tally-core`, `tally-trial` (*lane*), `tally-clients` (*driver*, *origin*), `tally-agents`,
+//! `tally-cluster` (*role*), `tally-consistency` (*model*) and `tally-history` (*contract*) apply.
+//!
+//! - A load is *bound* once the names in its templates and checks are resolved, before the trial.
+//! - An *iteration* is one pass of a virtual user through the load's requests. A *turn* is one of those requests.
+//! - An *item* is what one iteration stores in the service, such as an order. Each request that may change it adds a
+//!   *version*.
+//! - A *read-back* reads an acknowledged write again, to see whether the service has kept it. Its *check* is a request
+//!   and a condition, and *holds* when the reply passes it.
+//! - Each version makes a *claim*: the check, with the variables as they were then.
+//! - A *mark* is a value that only one write of one trial sent.
+//! - The *rehearsal* tries each check on real items before the load, to learn what each request does to them.
+//! - A *pass* of the read-back runs one check on a set of writes, in *rounds* that read each open write once. A write
+//!   is *settled* when it needs no further read.
+//! - A *hit* is a read that finds the write as expected, and a *miss* one that does not. A miss is *provisional* while
+//!   the write still has time to appear, or while the miss proves nothing.
+//! - The *overtime* continues a load past its planned end while its outage is *open*: the service has neither visibly
+//!   recovered from a fault nor certainly missed its recovery deadline.
+//!
+//! # Example
+//!
+//! A load sends `SET {{ id }} {{ n }}` to Redis 100 times a second, and a fault kills the server. A check with
+//! `when = "after"` sends `GET {{ id }}` and expects `body == n`.
+//!
+//! The target creates a [`ServiceClient`] with the addresses of its nodes, and that binds the load into `BoundLoads`.
+//! The trial loop then drives a `ServiceLoad`:
+//!
+//! - `prepare` stores the contract, and `Reader::rehearse` sees that a `SET` makes the check hold.
+//! - `send` runs the lanes through a `Sender`. `complete` in `outcome.rs` decides what each response means, and the
+//!   `Recorder` writes that to the history and remembers each acknowledged write.
+//! - `after_fault` reads the newest writes with `Reader::read_recent`, while the load goes on.
+//! - `keep_trying` runs the overtime, if the outage is still open at the planned end.
+//! - `read_back` reads all writes with `Reader::read_all`. A missing key is read again until its deadline, and the
+//!   result goes into the history, with the faults that may be to blame.
 
 pub mod address;
 mod agent;

@@ -1,8 +1,4 @@
 //! The load on a service: sends the requests, records their results, and reads back what was acknowledged.
-//!
-//! A *read-back* reads an acknowledged write again, to check that the service has kept it. The *rehearsal* tries the
-//! read-back checks before the load. The *overtime* continues the load past its planned end while it is unclear whether
-//! the service has recovered from a fault.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

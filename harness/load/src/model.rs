@@ -1,8 +1,7 @@
 //! Loads with a `model`: generates their operations, sends them in the service's protocol, and records what they returned.
 //!
-//! A *model* is a data type whose consistency Tally checks, such as a register, a queue or a lock. Its *generator*
-//! chooses each operation (a [`Call`]) and is told the result. The experiment supplies a request template for each
-//! kind of operation.
+//! The model's generator chooses each operation (a [`Call`]) and is told the result. The experiment supplies a request
+//! template for each kind of operation.
 
 mod behavior;
 mod doubtful;

@@ -1,6 +1,5 @@
-//! Resolves the servers other than the target (*origins*) that requests may go to: those that a scenario's steps name,
-//! and those that a redirect or a captured URL may lead to. Like the target, each must be allowed to receive load. None
-//! gets the target's credentials.
+//! Resolves the origins that requests may go to: those that a scenario's steps name, and those that a redirect or a
+//! captured URL may lead to. Like the target, each must be allowed to receive load. None gets the target's credentials.
 //!
 //! A response can name any port. So a URL from a response is followed to this machine only if `[safety]` lists the
 //! host, or the port belongs to one of the experiment's programs.

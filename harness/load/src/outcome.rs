@@ -4,7 +4,7 @@
 //! What Tally cannot decode or evaluate is undecided: neither a success nor the service's fault.
 //!
 //! Under load, the result is a [`Completion`]: the request took effect (`Ok`), did not (`Fail`), or may have
-//! (`Unknown`). A *read-back* reads an acknowledged write again, and [`found`] gives its result.
+//! (`Unknown`). In a read-back, [`found`] gives the result.
 
 mod evidence;
 mod read_back;
@@ -27,7 +27,6 @@ use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, RequestPosition, reply_forms};
 use crate::{origins, stream, transcript};
 
-/// A completed request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Completed {
     #[serde(rename = "which")]

@@ -1,5 +1,4 @@
-//! The *overtime*: a load continues past its planned end while its outage is *open*, that is, while the service has
-//! neither visibly recovered from a fault nor certainly missed its recovery deadline.
+//! What a load sends in the overtime.
 //!
 //! The overtime continues the load's request numbers and data rows, so it sends what a longer load would have sent. Its
 //! rate is no higher than the load's, so it cannot cause the errors that it looks for.

@@ -1,14 +1,12 @@
 //! Reads acknowledged writes back: the newest after each fault, and all of them after the load. A write that is missing is read
 //! again until its [`Deadline`]. All IO, and the clock, are behind [`Transport`].
 //!
-//! A *pass* runs one check on a set of writes, in *rounds* that read each open write once. A write is *settled* when it
-//! needs no further read. A *miss* is *provisional* while the write still has time to appear, or while the miss proves
-//! nothing. An *early* pass follows a fault while the load still runs.
+//! An *early* pass follows a fault while the load still runs.
 //!
-//! Each write makes a *claim*, which [`claims`] evaluates. The [`rehearsal`] sees what each step does to the claims, [`evidence`]
-//! compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts. The negative
-//! [`control`] tries the check on an item that was never written, and [`steady`] makes sure that a late write stays.
-//! Apart from all that, [`visibility`] times a sample of the writes.
+//! [`claims`] evaluates the claims of the writes. The [`rehearsal`] sees what each step does to the claims,
+//! [`evidence`] compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts.
+//! The negative [`control`] tries the check on an item that was never written, and [`steady`] makes sure that a late
+//! write stays. Apart from all that, [`visibility`] times a sample of the writes.
 
 mod blame;
 mod claims;
@@ -203,7 +201,6 @@ impl Reader<'_> {
         doubts.extend(new);
     }
 
-    /// When the last fault ended.
     fn last_fault_end(&self) -> Option<u64> {
         let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
         effective.map(blame::end).max()

@@ -1,7 +1,7 @@
 //! Writes each completed request to the trial's history, and keeps the counts for the progress display.
 //!
-//! It also remembers the acknowledged writes for the *read-back*, which reads them again to check that none was lost.
-//! They are kept in a `Spill<N>`: a table with `N` numbers per row that overflows to disk.
+//! It also remembers the acknowledged writes for the read-back. They are kept in a `Spill<N>`: a table with `N` numbers
+//! per row that overflows to disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};

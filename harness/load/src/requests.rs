@@ -1,7 +1,4 @@
 //! Builds each request of a trial from its load and its index in that load.
-//!
-//! A load is *bound* once the names in its templates and checks are resolved. A *read-back* check reads an acknowledged
-//! write again to see whether it was kept, and the *rehearsal* tries those checks before the load starts.
 
 mod acceptance;
 mod binding;

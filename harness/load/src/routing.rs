@@ -1,7 +1,7 @@
 //! The nodes of a cluster that receive the load, and which of them has each role.
 //!
-//! A *role* is a position such as leader or primary. After a failover, several nodes may *claim* it at once, because
-//! the deposed holder has not noticed that it was replaced.
+//! After a failover, several nodes may claim a role at once, because the deposed holder has not noticed that it was
+//! replaced.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

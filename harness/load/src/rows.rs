@@ -12,7 +12,6 @@ use tally_tables::{JsonType, Row, Table, TableError};
 
 use tally_trial::TrialError;
 
-/// The most rows of a table.
 const MAX_ROWS: usize = 2_000_000;
 /// The most bytes of a table, both as a file and in memory.
 pub(crate) const MAX_TABLE_BYTES: u64 = 1 << 30;
@@ -167,7 +166,6 @@ impl Rows {
         is_spare.then(|| self.last_ordinal() - earlier)
     }
 
-    /// How many rows it has.
     pub(crate) const fn count(&self) -> usize {
         self.rows.len()
     }

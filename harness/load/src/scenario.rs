@@ -1,7 +1,7 @@
 //! Takes the users of a load through its scenario: the login, then the steps of each iteration.
 //!
-//! A *lane* carries one of the requests that a user has in flight at once. An iteration is *stuck* if Tally cannot go
-//! on with it, for example because a step needs a variable that has no value.
+//! An iteration is *stuck* if Tally cannot go on with it, for example because a step needs a variable that has no
+//! value.
 
 mod cursor;
 mod groups;
@@ -28,7 +28,6 @@ use user::User;
 /// The pause after an iteration that could not begin. It waits for no response, so the user would otherwise spin.
 const PAUSE_AFTER_STUCK: Think = Think::fixed(Duration::from_secs(1));
 
-/// The users of a scenario.
 pub(crate) struct ScenarioUsers<'a> {
     steps: Steps<'a>,
     /// The load's think time.

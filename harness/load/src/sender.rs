@@ -119,7 +119,7 @@ impl Sender<'_> {
         )
     }
 
-    /// Runs the load generator for one *lane*: a load, or a group of loads that share a schedule.
+    /// Runs the load generator for one lane.
     fn run_lane(&self, requests: &Requests<'_>, control: &Control) -> Result<Report, LoadError> {
         let connection = &self.service.connection;
         let mode = requests.mode();

@@ -4,9 +4,7 @@
 //! been idle longest. In a closed loop each user iterates while the stages include it. Iterations begin until the end of the measure
 //! phase, and may finish in the drain.
 //!
-//! The *engine* is the client that sends the requests. A *turn* is one request of a user, and a *lane* carries one of
-//! its parallel requests. *Overtime* is extra load after the planned end, sent while it is still open whether the
-//! service has recovered. Times are in nanoseconds since the start of the trial.
+//! Times are in nanoseconds since the start of the trial.
 
 mod behavior;
 mod outbox;

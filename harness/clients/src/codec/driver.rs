@@ -1,5 +1,4 @@
-//! The codec for a *driver*: an external program that performs operations on behalf of Tally. The connection leads to
-//! the process that hosts the driver, and many operations can be in flight on it.
+//! The codec for a driver. The connection leads to the driver's host, and many operations can be in flight on it.
 //!
 //! A request is one line: a serial number, then a JSON object without its opening brace, such as `7
 //! "op":"get","args":["k"]}`. The host replaces the serial number with the brace and an id. A response is the line

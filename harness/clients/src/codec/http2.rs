@@ -27,7 +27,6 @@ use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 const MAX_STREAMS: usize = 1_024;
 /// The largest flow-control window, so that the client never slows a response down.
 const MAX_WINDOW_BYTES: u32 = 0x7fff_ffff;
-/// The length of a frame header.
 const FRAME_HEADER_BYTES: usize = 9;
 const DATA_FRAME_TYPE: u8 = 0;
 

@@ -1,5 +1,4 @@
-//! Connections that are reserved for one virtual user, their *owner*; see [`crate::Options::connects_per_user`]. A
-//! *slot* is an index into the pool's table of connections.
+//! Connections that are reserved for one virtual user, their *owner*; see [`crate::Options::connects_per_user`].
 
 use super::{Choice, List, Pool};
 

@@ -1,7 +1,4 @@
 //! Starts the requests that are due, as far as the rate limit and the connections allow.
-//!
-//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
-//! the pool. A *follow-up* is a retry or a redirect. *Lag* is how long after its due time a request is sent.
 
 use super::{MAX_BURST, READ_COST_NS, Sender};
 use crate::codec::websocket::request::Verb;

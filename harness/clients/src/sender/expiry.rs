@@ -1,7 +1,4 @@
 //! Ends the requests whose time is up: with a timeout, or as a stream of events that has lasted as long as it should.
-//!
-//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
-//! the pool. A request is *exposed* once it may have reached the server, so that a failure leaves its outcome unknown.
 
 use rustix::event::epoll::EventFlags;
 

@@ -1,7 +1,4 @@
 //! Decides after each attempt whether the request is resolved, retried or given up.
-//!
-//! A request is *exposed* once an attempt may have taken effect on the server. If an exposed request is given up, its
-//! outcome is unknown.
 
 use std::ops::Range;
 

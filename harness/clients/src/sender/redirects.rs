@@ -1,7 +1,4 @@
-//! Follows the redirects of a request.
-//!
-//! The sender's *supply* provides the requests, and keeps the state of each in a *slot*. A *script* is a supply that
-//! generates requests for simulated users, and may set its own redirect limit.
+//! Follows the redirects of a request. A script may set its own limit on them.
 
 use super::Sender;
 use crate::codec::{Message, joined};
@@ -9,7 +6,6 @@ use crate::redirect::{self, Addressed, Hop, RedirectCookies};
 use crate::response::Response;
 use crate::supply::Supply;
 
-/// A request that was redirected.
 #[derive(Debug, Default)]
 pub(super) struct Redirected {
     /// The request to the latest location, which is sent instead of the original.

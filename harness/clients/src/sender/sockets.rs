@@ -1,7 +1,4 @@
 //! Opens connections, and moves bytes between their sockets and their codecs.
-//!
-//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
-//! the pool. A request is *exposed* once it may have reached the server, so that a failure leaves its outcome unknown.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

@@ -1,6 +1,6 @@
 //! Sends the requests of [WebSockets](crate::codec::websocket::request), and gives each message to the request that awaits it.
 //!
-//! An `id` names a user and its request, and a `slot` number names a connection in the pool.
+//! An `id` names a user and its request.
 
 use super::Sender;
 use crate::codec::Message;

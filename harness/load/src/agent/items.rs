@@ -1,7 +1,6 @@
 //! Passes items from an agent to the harness, which later reads them back to check that no write was lost.
 //!
-//! An *item* is the record of what one iteration of a scenario wrote, such as an order. It includes the user's
-//! credentials, so it is sent encrypted.
+//! The record of an item includes the user's credentials, so it is sent encrypted.
 
 use tally_agents::{Data, Harness, SealingKey};
 

@@ -1,5 +1,4 @@
-//! Rejects, before anything starts, an experiment whose load cannot be sent by agents (separate sending processes or
-//! pods).
+//! Rejects, before anything starts, an experiment whose load cannot be sent by agents.
 
 use std::net::IpAddr;
 

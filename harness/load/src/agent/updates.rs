@@ -1,4 +1,4 @@
-//! Updates from the harness to its agents, the processes that send the load for it.
+//! Updates from the harness to its agents.
 //!
 //! Only the harness runs a scenario's setup steps and watches the cluster. So it tells the agents the variables and
 //! cookies that the setup produced, which nodes should currently receive requests, and when faults were in effect.

@@ -1,5 +1,4 @@
-//! `tally serve driver`: connects the load generator (the *engine*) to a *driver*, a program of the user's that
-//! performs operations.
+//! `tally serve driver`: connects the load engine to a driver.
 //!
 //! The engine sends one operation per line over TCP. This host gives it an id, writes it to the driver's standard
 //! input, and returns the completion that the driver prints. Until then the operation is *open*.
@@ -22,7 +21,6 @@ use tally_programs::{DRIVER_COMMAND, DRIVER_EXITED};
 
 use super::KEY_VARIABLE;
 
-/// The longest line of a driver.
 const MAX_LINE_BYTES: u64 = 64 << 20;
 /// Further operations fail without reaching the driver.
 const MAX_OPEN_OPERATIONS: usize = 100_000;

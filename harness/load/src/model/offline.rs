@@ -1,6 +1,4 @@
 //! Runs loads with a model on another engine than the one with sockets, so that a simulation tests the real generator.
-//!
-//! *Overtime* is extra load after the planned end, sent while it is still open whether the service has recovered.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -12,7 +12,6 @@ use tally_request::{
 use super::Protocol;
 use crate::transcript::excerpt;
 
-/// A protocol of commands.
 #[derive(Debug)]
 pub(super) struct Commands {
     pub(super) scheme: Scheme,

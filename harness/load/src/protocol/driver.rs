@@ -1,5 +1,4 @@
-//! The protocol for a *driver*, a program of the user's that performs operations. They are sent over TCP to its *host*,
-//! the Tally process that runs it.
+//! The protocol for a driver. Its operations are sent over TCP to its host.
 
 use std::sync::LazyLock;
 

@@ -63,7 +63,6 @@ fn begin(fault: &FaultRecord) -> u64 {
     fault.effective.as_ref().map_or(fault.planned, |effect| effect.at)
 }
 
-/// When a fault ended.
 pub(super) fn end(fault: &FaultRecord) -> u64 {
     let planned = fault.planned + fault.duration;
     fault.healed.as_ref().map_or(planned, |healed| healed.at)

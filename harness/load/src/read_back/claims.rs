@@ -1,7 +1,6 @@
 //! The claims of one iteration, and what a reply shows of each.
 //!
-//! Each request that may change something adds a *version*, and with it a *claim*: the check, with the variables as they were
-//! then. Versions that the check reads with the same request have the same *place*. An *item* has one place, unless it is
+//! Versions that the check reads with the same request have the same *place*. An item has one place, unless it is
 //! renamed. Places and items are named by the index of their first version.
 
 use std::collections::BTreeMap;

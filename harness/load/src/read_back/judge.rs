@@ -1,5 +1,4 @@
-//! Decides whether the response to a read-back shows the write (a *hit*) or not (a *miss*), and whether another read
-//! has to confirm that.
+//! Decides whether the response to a read-back shows the write or not, and whether another read has to confirm that.
 
 use tally_clients::{Exchange, Response};
 use tally_history::Found;

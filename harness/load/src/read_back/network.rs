@@ -26,7 +26,6 @@ pub(crate) struct Network {
     pub(crate) options: Options,
     /// The timeout of the load's requests.
     pub(crate) timeout: Duration,
-    /// The start of the trial.
     pub(crate) start: Instant,
 }
 

@@ -1,5 +1,4 @@
-//! The state of one acknowledged write while it is being read back. A *miss* is a read that did not find the write as
-//! expected, and a *hit* is a read that did.
+//! The state of one acknowledged write while it is being read back.
 
 use tally_request::Values;
 
@@ -41,7 +40,6 @@ pub(super) struct Pending {
     pub(super) reads_old_name: bool,
     /// The write was read in the current round.
     pub(super) was_read: bool,
-    /// The write needs no further read.
     pub(super) is_settled: bool,
 }
 

@@ -1,8 +1,7 @@
 //! Writes the result of a read-back to the trial's history, with the evidence and the faults that may be to blame.
 //!
-//! A write may be read many times, so only results that say something new are recorded. A miss is *provisional* while
-//! the write still has time to appear, or while the miss proves nothing. A check is *shared* if several writes go to
-//! the item that it reads.
+//! A write may be read many times, so only results that say something new are recorded. A check is *shared* if several
+//! writes go to the item that it reads.
 
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};

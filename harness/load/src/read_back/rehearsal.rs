@@ -1,8 +1,8 @@
-//! The *rehearsal*: tries each read-back check on real items before the load, to learn which requests create, change
-//! or delete what the check reads. Nothing then has to be guessed from a request's method or path.
+//! Runs the rehearsal, to learn which requests create, change or delete what the check reads. Nothing then has to be
+//! guessed from a request's method or path.
 //!
 //! Tally sends a few extra iterations, one request at a time, and reads the item after each request. These iterations
-//! have numbers, ids and data rows that the load does not use. A check *holds* when the reply passes it.
+//! have numbers, ids and data rows that the load does not use.
 
 mod item;
 mod planned_keys;
@@ -75,7 +75,6 @@ struct Rehearsal<'a> {
     login: Option<Session>,
     /// How often each branch of a choice has been taken.
     branches: BTreeMap<usize, u32>,
-    /// The steps that have succeeded.
     succeeded_steps: BTreeSet<usize>,
     /// The latest failure of each step of an inferred scenario: its request and the response.
     failures: BTreeMap<usize, String>,

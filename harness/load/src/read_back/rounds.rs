@@ -1,6 +1,6 @@
 //! The loop of every read-back, whether it looks for the writes of requests, of scenarios or of a model.
 //!
-//! A *round* reads everything that is still open once. Rounds are repeated with exponential backoff.
+//! Rounds are repeated with exponential backoff.
 
 use std::time::Duration;
 

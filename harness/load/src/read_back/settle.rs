@@ -1,8 +1,8 @@
-//! Sends the reads of a *pass*, which runs one read-back check on a set of writes.
+//! Sends the reads of one pass.
 //!
-//! Each *round* reads every open write once. A write is *settled* when it needs no further read, normally because it
-//! was found or is still missing at the deadline. A response is *conclusive* if it shows whether the write is there.
-//! Reading gives up when no response has been conclusive for the timeout of the pass.
+//! A write is normally settled because it was found or is still missing at the deadline. A response is *conclusive* if
+//! it shows whether the write is there. Reading gives up when no response has been conclusive for the timeout of the
+//! pass.
 
 use std::cell::{Cell, RefCell};
 

@@ -1,7 +1,6 @@
 //! What a read-back is about: one acknowledged write, its item, and the check that reads it.
 //!
-//! An iteration has a *version* for each request that may have changed something. A plain `request` has one version, so
-//! the same rules judge it and the steps of a scenario.
+//! A plain `request` has one version, so the same rules judge it and the steps of a scenario.
 
 use std::sync::Arc;
 

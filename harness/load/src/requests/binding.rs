@@ -1,7 +1,7 @@
-//! Resolves once, before the trial, everything that is the same for all requests of a load.
+//! Binds a load: resolves once, before the trial, everything that is the same for all its requests.
 //!
-//! This is called *binding*. It also decides whether a load's requests can be prepared ahead, or need virtual users
-//! that build each one when it is due (`has_users`).
+//! Binding also decides whether a load's requests can be prepared ahead, or need virtual users that build each one when
+//! it is due (`has_users`).
 
 use std::sync::atomic::AtomicU32;
 use std::sync::{Arc, Mutex, OnceLock};

@@ -1,4 +1,4 @@
-//! Lists the checks on a load's responses for the *contract*, the stored description of what a trial tests.
+//! Lists the checks on a load's responses for the contract.
 
 use tally_config::{RequestSpec, Service};
 use tally_history::CheckContract;

@@ -1,4 +1,4 @@
-//! Describes each load for the *contract*, the stored record that tells the checkers what to examine in a trial.
+//! Describes each load for the contract.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,4 @@
 //! What the iterations of a scenario wrote, and with which credentials, for the read-back.
-//!
-//! An *item* is what one iteration creates in the service, such as an order. Each request that may change it adds a
-//! *version*.
 
 use std::collections::BTreeMap;
 use std::path::Path;

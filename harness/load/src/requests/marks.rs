@@ -1,7 +1,7 @@
-//! Finds the values by which a read-back knows its item.
+//! Finds the marks by which a read-back knows its item.
 //!
-//! A *mark* is a value that only one write of one trial sent: `id`, `uuid`, a long `text`, or a variable that is made of one.
-//! Nobody else can produce it, so neither an earlier run nor an item that got the same id can stand in for the write.
+//! A mark can be `id`, `uuid`, a long `text`, or a variable that is made of one. Nobody else can produce it, so neither
+//! an earlier run nor an item that got the same id can stand in for the write.
 
 use tally_request::Name;
 

@@ -1,7 +1,6 @@
-//! A *read-back* check: a request that reads an acknowledged write again, and a condition that shows whether the
-//! service kept it.
+//! A read-back check, bound to its load.
 //!
-//! For example, `GET /orders/{{ id }}` reads back the *item* that `PUT /orders/{{ id }}` wrote. The placeholders that
+//! For example, `GET /orders/{{ id }}` reads back the item that `PUT /orders/{{ id }}` wrote. The placeholders that
 //! the check uses decide what its result can prove, so they are classified here, once for each load.
 //!
 //! A `Name` is a placeholder. Two of them are *unique*, which means that they tell the writes of a trial apart:

@@ -1,5 +1,5 @@
-//! Evaluates a read-back check (one that reads a write again later) on made-up replies, to learn whether it expects the
-//! written item to be present or absent.
+//! Evaluates a read-back check on made-up replies, to learn whether it expects the written item to be present or
+//! absent.
 
 use std::time::Duration;
 

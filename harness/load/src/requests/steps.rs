@@ -1,8 +1,7 @@
 //! The steps of a scenario, with everything resolved that is the same for all users.
 //!
-//! A scenario has a setup, a login for each virtual user, the iteration that users repeat, and a teardown. What one
-//! iteration writes, such as an order, is an *item*; a *read-back* reads it again later to check that the service kept
-//! it. Variables are referred to by their index.
+//! A scenario has a setup, a login for each virtual user, the iteration that users repeat, and a teardown. Variables
+//! are referred to by their index.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -194,7 +193,6 @@ pub(crate) struct BoundScenario {
     pub(crate) steps: Vec<BoundStep>,
     pub(crate) set: Vec<Assignment>,
     pub(crate) program: Program,
-    /// The groups whose passes are timed.
     pub(crate) timed_groups: Vec<Group>,
     pub(crate) socket_uses: SocketUses,
     /// The variables that steps follow as URLs.

@@ -1,8 +1,8 @@
 //! The *table* of a read-back check: what each step of a load was seen to do to the claims of its iteration.
 //!
-//! Each write makes a *claim*: the check, with the variables as they were then. A reply makes some [`Fact`]s about a claim
-//! true. The *rehearsal* notes which of them each step flips, and the read-back demands that they stay so until a later step
-//! flips them back. Updates, deletes, renames, drafts and second items are just different entries.
+//! A reply makes some [`Fact`]s about a claim true. The rehearsal notes which of them each step flips, and the
+//! read-back demands that they stay so until a later step flips them back. Updates, deletes, renames, drafts and second
+//! items are just different entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

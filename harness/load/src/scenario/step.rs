@@ -1,9 +1,9 @@
 //! Builds the request of a scenario's step, and evaluates its response: outcome, cookies, captured variables and
 //! custom metrics.
 //!
-//! A [`Session`] has one user's variables and cookies. An *origin* is the index of a server other than the service
-//! under test, such as an identity provider; `None` stands for the service itself. *Evidence* is the text of a
-//! request and its response in the history. It is made inside `with_issued`, which masks the given credentials.
+//! A [`Session`] has one user's variables and cookies. An origin, such as an identity provider, is given by its index;
+//! `None` stands for the service itself. *Evidence* is the text of a request and its response in the history. It is
+//! made inside `with_issued`, which masks the given credentials.
 
 use std::borrow::Cow;
 use std::time::Duration;

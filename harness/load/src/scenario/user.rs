@@ -1,6 +1,4 @@
 //! One user of a scenario: its login, its iteration, and what it does after each response.
-//!
-//! A *lane* carries one of the requests that a user has in flight at once.
 
 mod lifetime;
 mod renewal;
@@ -50,7 +48,6 @@ pub(super) struct Iteration {
     lanes: [u16; LANES],
     /// For each lane, the index of the server that its request goes to; `None` for the service under test.
     pub(super) origins: [Option<usize>; LANES],
-    /// How many lanes are busy.
     busy_lanes: u32,
     /// How many of the busy lanes the scheduler has yet to start.
     pub(super) lanes_to_start: u32,

@@ -56,7 +56,6 @@ pub(crate) fn ask(
     ))
 }
 
-/// Why a query failed.
 enum QueryError {
     /// The server does not know the service.
     Unimplemented,

@@ -1,7 +1,7 @@
 //! What virtual users send, as their scheduler sees it.
 //!
-//! An *iteration* is one pass of a user through the load's requests. A *turn* is one of those requests. A *lane*
-//! carries one of the requests that a user has in flight at once; without parallel steps there is only lane 0.
+//! Here and in the scenario's modules, `lane` is no run of the load generator. It numbers the requests that a user has
+//! in flight at once, and is always 0 without parallel steps.
 
 use bytes::Bytes;
 use tally_clients::{Exchange, Hop, Response};

@@ -1,8 +1,4 @@
 //! Tracks and reads the item of one rehearsed iteration.
-//!
-//! Before the load, Tally *rehearses* its read-back checks: it sends a few iterations one request at a time, and
-//! reads what each request did. An *item* is the thing that an iteration stores in the service, such as an order that
-//! it creates, updates and deletes.
 
 use std::time::Duration;
 

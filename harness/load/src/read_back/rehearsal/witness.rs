@@ -1,5 +1,5 @@
-//! Fills the table of one check. After each step of a rehearsed iteration, it evaluates all claims so far, and notes which of their
-//! facts the step has flipped. A check *holds* when it is true.
+//! Fills the table of one check. After each step of a rehearsed iteration, it evaluates all claims so far, and notes
+//! which of their facts the step has flipped.
 
 mod entries;
 

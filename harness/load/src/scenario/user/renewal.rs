@@ -20,7 +20,6 @@ use crate::scenario::step::Steps;
 pub(super) struct Renewal {
     /// The steps to repeat after the new login.
     steps_to_repeat: Vec<usize>,
-    /// The step that is being repeated.
     repeated_step: Option<usize>,
 }
 
