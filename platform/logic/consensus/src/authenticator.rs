@@ -1,4 +1,4 @@
-//! Keys, signatures and their verification. A *suite* is a choice of signature and digest algorithms.
+//! Keys, signatures and their verification.
 //!
 //! `modern` is Ed25519 with strict verification (no malleable signatures, no small-order keys). `report` is RSA-2048 with
 //! PKCS#1 v1.5 padding over MD5 (report, section 4.4), kept to show its cost and its weakness. Unlike in the report, each

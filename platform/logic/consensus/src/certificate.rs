@@ -3,8 +3,8 @@
 //! It takes 2f+1 votes in `collect`, and f+1 signed replies in `pbft` and `vote`: at least one of those comes from a correct
 //! member.
 //!
-//! The members are the replicas of one set, of which up to f may be faulty. Each signs the root of a Merkle tree over a
-//! batch's jobs and outcomes. A job's certificate holds those signatures and the path from its leaf to the root.
+//! Each replica signs the root of a Merkle tree over a batch's jobs and outcomes. A job's certificate holds those
+//! signatures and the path from its leaf to the root.
 
 use std::collections::BTreeSet;
 

@@ -56,7 +56,6 @@ fn vote_timeout(timeout: Duration) -> Duration {
     timeout * 3 / 4
 }
 
-/// A replica of a `collect` set.
 #[derive(Debug)]
 pub(crate) struct CollectReplica {
     signer: Signer,

@@ -7,7 +7,7 @@ use blake3::hazmat::{ContextKey, HasherExt as _, hash_derive_key_context};
 use smallvec::SmallVec;
 use tally_model::{Job, Outcome, Suite};
 
-/// A hash value. The configured *suite* of algorithms decides the hash function; MD5 fills only the first 16 bytes.
+/// A hash value. The configured suite decides the hash function; MD5 fills only the first 16 bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Digest(pub [u8; 32]);
 
@@ -176,7 +176,6 @@ pub(crate) fn leaf(suite: Suite, job: Digest, outcome: &Outcome) -> Digest {
 mod tests {
     use super::*;
 
-    /// Digests have the order of their bytes.
     #[test]
     fn digests_have_the_order_of_their_bytes() {
         let digests = [0, 15, 16, 31].map(|index| {

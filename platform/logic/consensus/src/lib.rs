@@ -1,11 +1,42 @@
-//! One replica of a set as a state machine: protocols, certificates and authenticators.
+//! How the replicas of a set certify a result: protocols, certificates and authenticators.
 //!
 //! A worker is the client of its replica set ([`client()`]); [`replica()`] makes a replica of the configured protocol. Both
 //! are state machines: they take messages and the time, and return messages. The result is a [`Certificate`], which anybody
 //! who knows the set's [`Membership`] can verify; [`Verifier`] does so for many sets and epochs.
 //!
 //! docs/report-map.md maps the report's mechanisms to the code. docs/platform/consensus.md counts the signatures and
-//! messages of each protocol.
+//! messages of each protocol. There are four: `pbft`, `collect`, `vote` and `direct`.
+//!
+//! # Terms
+//!
+//! The terms of `tally-model` apply, except that a slot is something else here.
+//!
+//! - A set has *n* replicas, of which up to *f* may be faulty. So any f+1 include a correct one.
+//! - A *batch* is the jobs that are agreed on together. A signature covers the *root* of a Merkle tree over their
+//!   results.
+//! - A *slot* of the worker carries one batch at a time. To PBFT, each slot is a client and its batch a *request*;
+//!   what PBFT orders as a batch is one request or more.
+//! - A *timestamp* is a counter that grows with each batch of a slot, and so tells a new one from a retransmission.
+//! - The *leader* is the replica that *orders* batches: it gives each a sequence number. The others are *followers*.
+//!   PBFT calls them the *primary* and the *backups*.
+//! - A *view* is the period in which one replica is the primary.
+//! - A *checkpoint* is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest,
+//!   and those signatures are its *proof*.
+//! - A *learner* is a new replica of `pbft`, which does not vote until it has installed a proven state.
+//! - A *round* of `collect` is one batch with its votes.
+//! - A *suite* is a choice of signature and digest algorithms.
+//!
+//! # Example
+//!
+//! Four replicas (f = 1) certify the job `3+5` with `pbft`:
+//!
+//! 1. Each member is made from its `MemberIdentity`, and `configure` gives it the set's record.
+//! 2. The worker calls `Client::submit` with the job as an `Item`. A `ClientEvent::Send` has the signed request for the
+//!    primary.
+//! 3. Each replica gets its messages through `Replica::handle`, and returns its own as `Outgoing`. The primary orders
+//!    the request, and the replicas prepare and commit it. Each then computes 8 and signs a reply.
+//! 4. When `Client::handle` has two replies that match, it returns `ClientEvent::Certified` with the certificate.
+//! 5. The scheduler, which passed the same record to `Verifier::learn`, checks the certificate with `Verifier::verify`.
 
 mod abstention;
 mod authenticator;

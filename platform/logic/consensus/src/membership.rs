@@ -1,6 +1,4 @@
 //! Who may vote in one epoch of a set, under which keys, and how many votes are enough.
-//!
-//! A *set* has n replicas, of which up to f may be faulty. An *epoch* is one version of its list of members.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,4 @@
 //! Checks certificates of many sets: knows a few recent epochs of each, and never checks the same signature twice.
-//!
-//! A *certificate* holds the signatures of a set's replicas on one result. An *epoch* is one version of the set's
-//! membership, and so decides which keys are valid.
 
 use std::collections::{BTreeMap, VecDeque};
 

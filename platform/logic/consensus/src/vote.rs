@@ -23,7 +23,6 @@ use crate::pbft::{self, ClientId, Reply, Request};
 use crate::replica::{MemberIdentity, Outgoing, Refusal, Refusals, Replica, SignatureCounts};
 use crate::signer::Signer;
 
-/// A replica of a `vote` set.
 #[derive(Debug)]
 pub(crate) struct VoteReplica {
     signer: Signer,

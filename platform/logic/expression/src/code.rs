@@ -57,7 +57,6 @@ pub fn code_help(code: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// Every code has a help page.
     #[test]
     fn every_code_has_a_page() {
         for code in [

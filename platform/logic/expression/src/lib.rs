@@ -1,5 +1,12 @@
 //! From text to tree to tasks of two operands to the answer, in exact rational arithmetic.
 //!
+//! The gateway parses, the scheduler splits, and members compute with this crate. The terms of `tally-model` apply.
+//!
+//! # Terms
+//!
+//! - The *DAG* is an expression's tasks in dependency order. The *frontier* tracks those whose operands are known.
+//! - The *canonical* form of a number is its numerator in decimal, then `/` and its denominator unless that is 1.
+//!
 //! # The language
 //!
 //! ```text

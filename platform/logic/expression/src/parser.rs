@@ -109,7 +109,6 @@ struct Parser<'t> {
     nesting: usize,
     /// Whether a number or `(` must come next.
     wants_operand: bool,
-    /// The token before this one.
     previous_token: Option<Span>,
 }
 

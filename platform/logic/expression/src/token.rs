@@ -11,10 +11,8 @@ use crate::{character, code, decimal};
 /// Longest piece of the text that a message repeats.
 const MAX_EXCERPT_BYTES: usize = 20;
 
-/// One token.
 #[derive(Clone, Debug)]
 pub(crate) struct Token {
-    /// Its kind.
     pub(crate) kind: TokenKind,
     /// Its location in the text.
     pub(crate) span: Span,

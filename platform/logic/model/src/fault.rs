@@ -1,5 +1,4 @@
-//! The kinds of faults, and the event that reports one. The types I to IV are those of the report that the platform
-//! implements (its section 1.2; see docs/report-map.md).
+//! The kinds of faults, and the event that reports one. The types I to IV are those of the report (section 1.2).
 
 use serde::{Deserialize, Serialize};
 

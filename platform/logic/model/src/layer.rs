@@ -1,5 +1,4 @@
-//! A *layer* is a pool of worker sets that take the same kind of task and are scaled together. For example, the layer
-//! `add` may have the sets `add-1` and `add-2`, each a worker with its replicas.
+//! The names of the layers, and a value for each layer.
 
 use std::ops::{Index, IndexMut};
 

@@ -1,4 +1,4 @@
-//! Timestamped events of the platform. They have the same names whether it runs in a simulation, locally or on a
+//! The kinds of observation. They have the same names whether the platform runs in a simulation, locally or on a
 //! cluster. Scaling reaction and recovery times are computed from these alone.
 
 use serde::{Deserialize, Serialize};

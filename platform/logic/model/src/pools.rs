@@ -1,7 +1,4 @@
 //! Which layers a platform has, which tasks each of them takes, and the settings that differ between them.
-//!
-//! A *layer* is a pool of worker sets that are scaled together. A set's *members* are its worker and its replicas, and
-//! a member's *slots* are the tasks that it can serve at once.
 
 use std::borrow::Cow;
 use std::time::Duration;

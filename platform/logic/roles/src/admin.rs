@@ -1,8 +1,5 @@
 //! The admin, the platform's failure detector (the report's section 1.4.1, steps a to d).
 //!
-//! A *set* is a worker with its replicas, and its *members* are those processes. A replacement keeps a member's name
-//! and has a higher *incarnation*. To *raise* a fault is to send an event to the fault queue, the *fault bus*.
-//!
 //! The admin probes every member of every set, spread over each interval, and at once when the transport reports a broken stream.
 //! Several misses in a row count as a fault: the admin looks up the member's role in the set record and puts an event
 //! on the fault bus. It repairs nothing.
@@ -84,7 +81,6 @@ pub enum Command {
     Observe(Observation),
 }
 
-/// The settings for probing.
 #[derive(Clone, Copy, Debug)]
 struct ProbeConfig {
     interval: Duration,
@@ -406,7 +402,6 @@ impl Admin {
         }
     }
 
-    /// Sends every probe that is due.
     fn send_due_probes(&mut self, now: Instant, out: &mut Vec<Command>) {
         let mut timed_out = Vec::new();
         for (&node, probed) in &mut self.probed {

@@ -1,8 +1,5 @@
 //! The autoscaler: decides how many worker sets each layer should have.
 //!
-//! A *layer* is a pool of sets for one kind of task. Its *depth* is the number of its tasks that wait or are being
-//! computed.
-//!
 //! The autoscaler reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks.
 //! The decision is written to `scale/<layer>`, which the fleet carries out. A restarted autoscaler
 //! continues with the number it finds there.

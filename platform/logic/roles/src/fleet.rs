@@ -1,13 +1,10 @@
-//! The cluster service: creates the desired sets, replaces members, deletes drained sets.
+//! The fleet, the report's cluster service: creates the desired sets, replaces members, deletes drained sets. Each
+//! member runs in a pod.
 //!
 //! It is the only writer of `sets/` and of its own keys under `fleet/`. It works like a Kubernetes controller: after every
 //! event it compares the desired state (`scale/`, `repair/`, `drained/`) with the actual state (records and pods) and
 //! takes the next step. Everything it needs is in the store, so it may die at any moment, and the next one goes on.
 //! Numbers that must not be used twice, those of sets and the incarnations of members, are stored before they are used.
-//!
-//! A *set* is a worker with its replicas, and each of these *members* runs in a pod. A replacement keeps the member's
-//! name and gets the next *incarnation* number. A *layer* is a pool of sets for one kind of task. A *fenced* set gets
-//! no tasks until it recovers; a *draining* set finishes its tasks and is then deleted.
 
 mod backoff;
 mod election;
@@ -105,7 +102,6 @@ struct SetConfig {
     pod_config: String,
 }
 
-/// A request to replace a member.
 #[derive(Clone, Copy, Debug)]
 struct ReplaceRequest {
     /// The version of the request's key in the store.

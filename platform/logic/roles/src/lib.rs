@@ -1,9 +1,24 @@
-//! The roles of the platform. Read the modules in this order: it is the path of a request.
+//! The roles of the platform, as state machines without IO. `tally-runtime` or the simulator drives them.
 //!
-//! A *role* is one service of the platform, written as a state machine without IO. A *set* is a group of processes, its
-//! *members*, that compute tasks together: usually one worker, and replicas that certify its results. A *layer* is a
-//! pool of sets that take the same kind of task. "The report" is the design that the platform implements
-//! (docs/report-map.md).
+//! # Terms
+//!
+//! The terms of `tally-model` and `tally-ports` apply.
+//!
+//! - The *depth* of a layer is the number of its tasks that wait or are being computed.
+//! - To *raise* a fault is to send an event to the queue `faults`, the *fault bus*.
+//! - A *fenced* set gets no new tasks until it recovers. A *draining* set finishes its tasks and is then deleted.
+//! - A *class* is the tasks of one operator, or of one version of a function.
+//! - *Retention* is how long an answer stays readable. A *sweep* scans the stored answers for expired ones.
+//!
+//! # Example
+//!
+//! Read the modules in this order: it is the path of a request, here `3+5`.
+//!
+//! 1. `Gateway` handles `GatewayEvent::Submit`. Once the request is stored and queued, the client gets its id.
+//! 2. `Scheduler` receives it, and sends its one task to a set with room, in `Packet::Assign`.
+//! 3. `WorkerRole` computes 8, has each `ReplicaRole` vote through `Packet::Set`, and returns `Packet::Done`.
+//! 4. `Scheduler` verifies the certificate and queues the answer, which `Gateway` stores and hands out.
+//! 5. Meanwhile `Autoscaler` decides the number of sets, `Admin` probes members, and `Fleet` creates and replaces them.
 //!
 //! # Shared state
 //!

@@ -1,5 +1,5 @@
 //! The messages between nodes. "Control" is the control plane, which runs the scheduler. The other nodes are the
-//! *members* of worker sets: workers, and the replicas that certify their results.
+//! members of sets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +76,7 @@ pub struct TaskDone {
     pub members: u8,
     /// The service time: from the start of the work to the worker's own result, without waiting and agreement.
     pub worked: Duration,
-    /// The time between arriving at the worker and the start of the work; it works on one task at a time.
+    /// The time between arriving at the worker and the start of the work.
     pub waited: Duration,
     /// What the sender's own run of a call produced besides its outcome, if anything.
     pub output: Option<Arc<CallOutput>>,

@@ -1,5 +1,5 @@
-//! How a role's state machine asks for IO. A *port* is an external service: the queues, the metadata store or the
-//! cluster. The machine emits a `PortCommand`, its driver makes the call, and the result returns as a `PortEvent`.
+//! How a role's state machine asks for IO. The machine emits a `PortCommand`, its driver makes the call, and the result
+//! returns as a `PortEvent`.
 //!
 //! Commands carry a token, chosen by the machine, that its answer repeats. Responses arrive in any order. A failed command
 //! comes back as an event; the machine decides whether to repeat it.

@@ -21,8 +21,7 @@
 //!
 //! To *fold* a result is to record it in its request, which may make further tasks ready or complete the answer.
 //!
-//! A *set* is a worker with the replicas that certify its results, and a *layer* is a pool of sets for one kind of
-//! task. "The report" is the design that the platform implements (docs/report-map.md), not the periodic load report.
+//! "The report" means the original design, not the periodic load report.
 
 mod answer;
 mod dispatch;

@@ -6,8 +6,7 @@
 //! A replica that the scheduler asks itself, in `direct` and in the fallback of `pbft`, runs this machine too, and signs its own
 //! value.
 //!
-//! The *service time* is the simulated duration of a task, and a *slot* holds one task for that long. Calls of deployed
-//! functions are run by the *driver*, which does this state machine's IO.
+//! Calls of deployed functions are run by the driver.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -400,7 +399,6 @@ impl WorkerRole {
         }
     }
 
-    /// Carries out the client's events.
     fn handle_client_events(&mut self, now: Instant, events: Vec<ClientEvent>, out: &mut Vec<MemberCommand>) {
         for event in events {
             match event {

@@ -3,6 +3,16 @@
 //!
 //! They behave as `tally-ports` specifies, with `now` as an argument. `tally-embedded` adds a disk, the simulator adds
 //! virtual time, and one conformance suite compares both with real services.
+//!
+//! The terms of `tally-model` and `tally-ports` apply.
+//!
+//! # Example
+//!
+//! `Queues::new` makes the platform's queues, here with `Settings` of a 30 s lease and two receives. After
+//! `Queues::send`, `Queues::receive` at 0 s returns a `Delivery`, and at 10 s nothing. At 30 s the lease is over, so it
+//! returns the message again, with a new receipt. `Queues::delete` now counts the first receipt as stale, and deletes
+//! nothing. If the second lease ends too, the message moves to `QueueName::Dead`. Nothing waits: `Queues::deadline`
+//! tells the caller when a lease next ends.
 
 mod cluster;
 mod event_queue;

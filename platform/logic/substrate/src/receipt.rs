@@ -1,4 +1,4 @@
-//! The text form of a receipt, the handle with which a received message is deleted or its lease extended.
+//! The text form of a receipt.
 
 use tally_model::Receipt;
 

@@ -1,5 +1,5 @@
-//! Buffers messages that arrive ahead of their *epoch*, the version of the set's membership. Members learn of a new
-//! epoch at different times, so a peer may use it before this member knows its keys.
+//! Buffers messages that arrive ahead of their epoch. Members learn of a new epoch at different times, so a peer may
+//! use it before this member knows its keys.
 
 use tally_model::{Epoch, NodeId, SetId};
 

@@ -10,7 +10,6 @@ use crate::message::{Propose, Reply};
 
 use super::leaves;
 
-/// A batch that is in flight.
 #[derive(Debug)]
 pub(super) struct InFlightBatch {
     pub(super) propose: Propose,
@@ -22,7 +21,6 @@ pub(super) struct InFlightBatch {
     pub(super) suspect_at: Option<Instant>,
 }
 
-/// A batch that was certified.
 #[derive(Debug)]
 pub(super) struct CertifiedBatch {
     pub(super) outcomes: Vec<Outcome>,

@@ -1,8 +1,5 @@
 //! A follower of the `collect` protocol: computes each batch that the leader sends, and returns a signed vote on its
 //! own result. It never signs two different votes for one sequence number.
-//!
-//! The worker has one batch in flight per *slot*. A batch's *timestamp* is a counter that tells it from a
-//! retransmission.
 
 use std::collections::{BTreeMap, BTreeSet};
 

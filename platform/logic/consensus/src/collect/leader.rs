@@ -1,8 +1,5 @@
-//! The leader: numbers each batch, votes first, collects the followers' votes, and answers as soon as 2f+1 match.
-//!
-//! This is the `collect` protocol, in which up to f replicas may be faulty. A *round* is one batch with its votes. The
-//! worker has one batch in flight per *slot*, and a batch's *timestamp* is a counter that tells it from a
-//! retransmission.
+//! The leader of `collect`: numbers each batch, votes first, collects the followers' votes, and answers as soon as 2f+1
+//! match.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -46,7 +46,6 @@ impl QuorumTimeout {
         self.timeout().saturating_sub(self.base)
     }
 
-    /// A timeout expired.
     pub(super) const fn on_timeout(&mut self) {
         self.timed_out = true;
     }

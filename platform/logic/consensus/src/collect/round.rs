@@ -1,6 +1,6 @@
 //! One batch at the leader of the `collect` protocol, from its proposal to its last vote.
 //!
-//! A vote signs the Merkle *root* of the batch's results, so votes match if their roots are equal. 2f+1 matching votes
+//! A vote signs the Merkle root of the batch's results, so votes match if their roots are equal. 2f+1 matching votes
 //! certify the batch, even if they contradict the leader's own result.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,6 @@ use crate::digest::Digest;
 use crate::membership::Membership;
 use crate::message::{Commit, PrePrepare, Reply};
 
-/// The phase of a round.
 #[derive(Debug)]
 pub(super) enum Phase {
     /// Fewer than 2f+1 votes match so far.

@@ -1,8 +1,5 @@
 //! PBFT's batches of requests: their digests and size limits, a replica's store of them, and the pending requests from
 //! which the primary builds the next batch.
-//!
-//! A worker acts as several PBFT clients, one per *slot*. A request's *timestamp* is a counter that grows with each
-//! request of its client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -153,7 +150,6 @@ pub(super) struct Pending {
     arrivals: u64,
 }
 
-/// A pending request.
 #[derive(Debug)]
 struct PendingRequest {
     client: ClientId,

@@ -60,7 +60,6 @@ impl BrokenConnections {
         self.0.contains_key(&member)
     }
 
-    /// When `member` is presumed dead.
     pub(super) fn presumed_dead_at(&self, member: u8) -> Option<Instant> {
         self.0.get(&member).map(|disconnect| disconnect.dead_at)
     }

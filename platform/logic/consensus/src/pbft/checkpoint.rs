@@ -1,7 +1,6 @@
 //! Checkpoints: once 2f+1 members signed the same state, the log before it can be dropped.
 //!
-//! Such a checkpoint is *stable*, and the signatures are its *proof*. This file holds a PBFT replica's votes and
-//! snapshots; `stability.rs` handles the messages.
+//! This file holds a PBFT replica's votes and snapshots; `stability.rs` handles the messages.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +103,6 @@ impl Checkpoints {
             .collect()
     }
 
-    /// Whether `proof` is later than the stable checkpoint.
     pub(super) fn is_newer_than_stable(&self, proof: &CheckpointProof) -> bool {
         let stable = self.stable_proof.as_ref();
         stable.is_none_or(|stable| proof.sequence > stable.sequence)

@@ -1,8 +1,6 @@
 //! The worker's side: signs requests, sends them to the primary, and accepts a result once f+1 replicas sent the same.
 //!
-//! Up to f replicas may be faulty. PBFT allows a client one request at a time, so the worker acts as several clients,
-//! one per *slot*. The *view* decides which replica is the primary, and an *epoch* is one version of the set's
-//! membership.
+//! PBFT allows a client one request at a time, so the worker acts as several clients, one per slot.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -24,7 +24,6 @@ pub struct ClientId {
     pub slot: u8,
 }
 
-/// The last reply to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct LastReply {
     /// The client's counter in the request that was answered.

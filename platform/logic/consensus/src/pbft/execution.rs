@@ -29,7 +29,6 @@ pub struct Executed {
     pub history: Digest,
 }
 
-/// The state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Execution {
     /// The sequence number of the last executed batch.

@@ -24,7 +24,6 @@ pub(super) enum ReplyQuorum {
     Reached,
 }
 
-/// A request that is in flight.
 #[derive(Debug)]
 pub(super) struct InFlightRequest {
     pub(super) request: Request,

@@ -1,8 +1,8 @@
 //! A PBFT replica's message log, with one entry per sequence number.
 //!
-//! A number is *ordered* once the primary's PRE-PREPARE assigns it a batch, *prepared* with 2f matching PREPAREs, and
-//! *committed* with 2f+1 COMMITs. The log accepts only numbers between two *watermarks*: the low one is the last stable
-//! checkpoint, and the high one is a fixed window (L in the PBFT paper, OSDI'99) above it.
+//! Once the primary's PRE-PREPARE has assigned a batch to a number, the number is *prepared* with 2f matching PREPAREs,
+//! and *committed* with 2f+1 COMMITs. The log accepts only numbers between two *watermarks*: the low one is the last
+//! stable checkpoint, and the high one is a fixed window (L in the PBFT paper, OSDI'99) above it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

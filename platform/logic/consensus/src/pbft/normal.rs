@@ -1,8 +1,7 @@
 //! PBFT's normal case, in which the primary works (Castro and Liskov, OSDI'99, section 4.2).
 //!
-//! The primary *orders* a batch by giving it a sequence number in a PRE-PREPARE. The other replicas, the *backups*,
-//! confirm that with a PREPARE. With 2f matching PREPAREs a replica is *prepared* and sends COMMIT. With 2f+1 COMMITs
-//! it executes the batch, after all earlier ones. Up to f of the 3f+1 replicas may be faulty.
+//! The primary orders a batch in a PRE-PREPARE, and the backups confirm that with a PREPARE. With 2f matching PREPAREs
+//! a replica is prepared and sends COMMIT. With 2f+1 COMMITs it executes the batch, after all earlier ones.
 
 use super::client_table::Freshness;
 use super::quorum::{commits_needed, prepares_needed, primary};

@@ -1,4 +1,4 @@
-//! Changes of members (docs/internals/decisions.md). An epoch is the time between two of them.
+//! Changes of members (docs/internals/decisions.md).
 //!
 //! 1. The control plane announces a membership.
 //! 2. The members order it like a request. Each votes for it only if it was announced to it too and replaces at most f members.

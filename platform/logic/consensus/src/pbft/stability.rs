@@ -1,8 +1,6 @@
 //! Makes checkpoints, and installs states that others certified (OSDI'99, section 4.3).
 //!
-//! A checkpoint is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest, and
-//! those signatures are its *proof*. A lagging replica, or a new one (a *learner*), catches up by installing a proven
-//! snapshot. An *epoch* is one version of the set's membership.
+//! A lagging replica or a learner catches up by installing a proven snapshot.
 
 use super::client_table::ClientId;
 use super::epochs::ReplicaStatus;

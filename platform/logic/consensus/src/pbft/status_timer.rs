@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tally_model::Instant;
 
-/// A new member (a *learner*) is certain to lack the state, which the others can send after a few round trips. So it asks this many times
-/// during its first interval, and only then at the usual pace.
+/// A learner is certain to lack the state, which the others can send after a few round trips. So it asks this many
+/// times during its first interval, and only then at the usual pace.
 const EARLY_REQUESTS: u32 = 8;
 
 /// When the next STATUS is due, and the progress made when that was decided.
@@ -45,7 +45,6 @@ impl StatusTimer {
         self.progress_at_start = progress;
     }
 
-    /// The STATUS was sent.
     pub(super) fn on_status_sent(&mut self) {
         self.due_at = None;
         self.statuses_sent = self.statuses_sent.saturating_add(1);

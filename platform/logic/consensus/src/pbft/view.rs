@@ -1,7 +1,6 @@
 //! The view that a replica is in, or is changing to.
 //!
-//! A PBFT *view* is the period in which one replica is the primary. Replicas ask for the next view with VIEW-CHANGE,
-//! and its primary begins it with NEW-VIEW.
+//! Replicas ask for the next view with VIEW-CHANGE, and its primary begins it with NEW-VIEW.
 
 /// The number of a view, and whether it has begun here.
 #[derive(Clone, Copy, Debug, Default)]

@@ -19,7 +19,6 @@ use crate::message::pbft::{Batch, Body, NewView, Order, PreparedProof, ViewChang
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {
-    /// The digest of the null request.
     fn null_digest(membership: &Membership) -> Digest {
         Batch::default().digest(membership.suite(), &[])
     }

@@ -1,7 +1,7 @@
 //! The admin's health-check state for one worker or replica: when to probe it next, and which probes it has missed.
 //!
 //! A probe is *overdue* after a quarter of its timeout, which may be enough to divert tasks from the member. It is
-//! *missed* if it is refused or times out. After enough misses the admin *raises* a fault, so that the member is
+//! *missed* if it is refused or times out. After enough misses the admin raises a fault, so that the member is
 //! replaced.
 
 use std::time::Duration;
@@ -119,7 +119,6 @@ impl ProbedMember {
         self.is_probe_in_flight
     }
 
-    /// Notes that a probe is sent now.
     pub(super) fn record_probe_sent(&mut self, now: Instant, config: &ProbeConfig) {
         self.is_probe_in_flight = true;
         self.last_probe_at = Some(now);

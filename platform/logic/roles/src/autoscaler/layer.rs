@@ -1,8 +1,8 @@
-//! Autoscales one layer (a pool of worker sets): polls its depth, asks the scaling policies, and stores the decision.
+//! Autoscales one layer: polls its depth, asks the scaling policies, and stores the decision.
 //!
-//! The *depth* counts the tasks that wait or are being computed. Only the *active* policy is obeyed; the decisions of
-//! *shadow* policies are recorded for comparison. A policy *holds* its last decision while it has no usable
-//! measurement. The stages of each overload are recorded too, so that the autoscaler's reaction time can be measured.
+//! Only the *active* policy is obeyed; the decisions of *shadow* policies are recorded for comparison. A policy *holds*
+//! its last decision while it has no usable measurement. The stages of each overload are recorded too, so that the
+//! autoscaler's reaction time can be measured.
 
 use std::time::Duration;
 

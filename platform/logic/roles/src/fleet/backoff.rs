@@ -17,7 +17,6 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Notes a failure.
     pub(super) fn record_failure(&mut self, now: Instant) {
         // The cap on the exponent only keeps the shift from overflowing.
         let wait = MIN_DELAY

@@ -1,8 +1,4 @@
-//! The keys and values of the metadata store through which other roles talk to the fleet, the controller that creates
-//! and repairs worker sets.
-//!
-//! An *incarnation* counts how often a member of a set was replaced. To *fence* a set is to give it no new tasks for
-//! now.
+//! The keys and values of the metadata store through which other roles talk to the fleet.
 
 use serde::{Deserialize, Serialize};
 use tally_model::{Epoch, Instant, Layer, Member, NodeId, SetId};
@@ -78,12 +74,10 @@ pub struct Led {
     pub leader: u8,
 }
 
-/// The key of the next set number of a layer.
 pub(super) fn next_set_number_key(layer: Layer) -> String {
     format!("{FLEET_PREFIX}next/{layer}")
 }
 
-/// The key of the incarnations of a set's members.
 pub(super) fn incarnations_key(set: SetId) -> String {
     format!("{FLEET_PREFIX}places/{set}")
 }

@@ -1,7 +1,8 @@
-//! Fills one position (*slot*) of a worker set: creates a pod, waits until it runs, and asks it for its public key with
-//! a `Describe` call.
+//! Fills one position of a set: creates a pod, waits until it runs, and asks it for its public key with a `Describe`
+//! call.
 //!
-//! A replacement takes the same slot with the next *incarnation* number. The store's keys call slots "places".
+//! The fleet's code calls a position a *slot*, which is not a slot for tasks, and the store's keys call it a "place". A
+//! replacement takes the same position with the next incarnation.
 
 use std::time::Duration;
 
@@ -54,7 +55,6 @@ pub(super) struct MemberSlot {
     pub(super) incarnation: u32,
     /// Since when its pod is known to exist.
     pod_seen_at: Option<Instant>,
-    /// The pod was seen running.
     was_seen_running: bool,
     /// A `Describe` call to the pod is in flight.
     is_describe_in_flight: bool,

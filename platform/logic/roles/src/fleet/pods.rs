@@ -172,7 +172,6 @@ impl PodCache {
         }
     }
 
-    /// Handles the result of a deletion.
     pub(super) fn on_deleted(&mut self, now: Instant, name: &str, result: Result<(), PortError>) {
         let Some(cached) = self.by_name.get_mut(name) else {
             return;

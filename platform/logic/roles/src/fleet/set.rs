@@ -1,10 +1,9 @@
-//! The life cycle of one worker set (a worker and its replicas) in the fleet controller.
+//! The life cycle of one worker set in the fleet controller.
 //!
-//! A set is *starting* until all members are up, and then *ready*. It is *fenced*, and its worker gets no tasks,
-//! while an essential member is missing or hangs. A *draining* set finishes its tasks and is then deleted.
+//! A set is *starting* until all members are up, and then *ready*. It is fenced while an essential member is missing or
+//! hangs.
 //!
-//! Each member has a *slot*, whose *incarnation* number grows with every replacement. The *record* is the stored list
-//! of members that other roles read. Its *epoch* grows whenever a member joins.
+//! Each member fills a slot (see `place.rs`). The epoch of the set's record grows whenever a member joins.
 //!
 //! A set is *founded* when all its members are up. One of `pbft` that loses more than f replicas has lost what it agreed
 //! on. It keeps its survivors, and is founded again in a later epoch, in which all begin with an empty state.

@@ -58,7 +58,6 @@ pub(crate) enum Collected {
     Expired(RequestId),
 }
 
-/// The collector.
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
     receives: Receives,
@@ -261,7 +260,6 @@ impl Collector {
         }
     }
 
-    /// Handles the result of a delete.
     pub(crate) fn on_deleted(&mut self, now: Instant, result: Result<usize, PortError>, ledger: &mut Ledger) {
         let receipts = std::mem::take(&mut self.receipts_being_deleted);
         match result {

@@ -122,7 +122,6 @@ impl Pending {
 /// The shared state.
 #[derive(Debug)]
 pub(crate) struct Ledger {
-    /// The configured limits.
     pub(crate) limits: Limits,
     /// The configured intervals and timeouts.
     pub(crate) timing: Timing,
@@ -130,7 +129,6 @@ pub(crate) struct Ledger {
     pub(crate) has_peers: bool,
     /// The room in the store.
     pub(crate) budget: Budget,
-    /// The newest answers.
     pub(crate) recent_answers: AnswerCache,
     /// Requests that this process sent to `inbound` and that have no outcome yet.
     pub(crate) pending: Pending,
@@ -152,7 +150,6 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// An empty ledger.
     pub(crate) fn new(limits: Limits, timing: Timing) -> Self {
         Self {
             limits,

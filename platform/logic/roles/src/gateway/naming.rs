@@ -12,9 +12,7 @@ use super::interface::Submission;
 /// The BLAKE3 context of ids, which keeps them apart from other hashes. An idempotency key must always give the same
 /// id, so this text never changes.
 const ID_DOMAIN: &str = "tally 2026 request id of an idempotency key";
-/// Domain of the ids of HTTP requests.
 const HTTP_ID_DOMAIN: &str = "tally 2027 request id of an HTTP request";
-/// Domain of body digests.
 const BODY_DOMAIN: &str = "tally 2026 request body";
 /// Domain of digests of expressions.
 const TEXT_DOMAIN: &str = "tally 2026 request text";

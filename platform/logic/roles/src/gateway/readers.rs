@@ -18,7 +18,6 @@ use crate::port::PortError;
 struct Waiting {
     /// The waiting calls, and until when; a time in the past means that the answer is due now.
     waiters: BTreeMap<CallId, Instant>,
-    /// A read is in flight.
     is_read_in_flight: bool,
     /// A call has come since that read began.
     has_late_waiter: bool,

@@ -9,9 +9,9 @@
 //!
 //! Of several gateways, each schedules the answers that it stored, and sweeps for those of the others, which may have died.
 //!
-//! *Retention* is how long an answer stays readable. A removal has four steps: read the answer, read the request's
-//! record, delete the record, delete the answer. A *sweep* is a scan of all stored answers. The *sample* is one page of
-//! their timestamps, which shows whether the clock was set back (see [`Ledger::retention_start`]).
+//! A removal has four steps: read the answer, read the request's record, delete the record, delete the answer. The
+//! *sample* is one page of the stored answers' timestamps, which shows whether the clock was set back (see
+//! [`Ledger::retention_start`]).
 
 use std::collections::VecDeque;
 
@@ -53,7 +53,6 @@ impl Retention {
         self.sweep.start(now, ledger);
     }
 
-    /// Schedules the removal of an answer.
     pub(crate) fn schedule_removal(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
         if self.scheduled_removals.len() >= MAX_SCHEDULED
             && let Some((at, _)) = self.scheduled_removals.pop_front()

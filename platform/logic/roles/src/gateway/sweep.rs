@@ -32,7 +32,6 @@ pub(super) struct Sweep {
     began_at: Instant,
     /// The latest time at which an answer that is not remembered may expire.
     untracked_until: Option<Instant>,
-    /// A page is being read.
     is_reading_page: bool,
 }
 

@@ -1,7 +1,6 @@
 //! Assigns tasks to workers, verifies their answers, and sends tasks elsewhere if needed.
 //!
-//! Tasks go to a *set*: a worker with replicas, whose signatures on a result form its *certificate*. A *layer* is the
-//! pool of sets for one kind of task. Branches on `mutant::is` are planted bugs, which test the simulation's checks.
+//! Branches on `mutant::is` are planted bugs, which test the simulation's checks.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

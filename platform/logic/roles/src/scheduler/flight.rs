@@ -1,7 +1,6 @@
 //! Tasks between being ready and their answer: waiting for room, or in flight at a set.
 //!
-//! A *class* holds the waiting tasks of one operator or function. The classes of a layer are served round-robin (see
-//! `turns.rs`).
+//! The waiting tasks of a layer take turns by class (see `turns.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -52,7 +51,6 @@ struct Assignment {
     expires: Instant,
 }
 
-/// An answered task.
 #[derive(Debug)]
 pub(super) struct AnsweredTask {
     pub(super) receipts: Receipts,
@@ -150,7 +148,6 @@ impl TaskTracker {
         self.turns[layer].heads()
     }
 
-    /// Removes a task that waits.
     pub(super) fn take_waiting(&mut self, task: TaskId) -> Option<Waiting> {
         let waiting = self.waiting.remove(&task)?;
         self.turns[waiting.layer].remove(&waiting.class, task);

@@ -1,7 +1,7 @@
 //! Receives the scheduler's queue messages, and turns requests into tasks that wait for a worker set.
 //!
-//! Each task belongs to a *layer*, the pool of sets for its kind. Ready tasks normally wait in memory. With `dispatch =
-//! report` ("the report's mode") they first pass through their layer's queue, which is polled periodically.
+//! Ready tasks normally wait in memory. With `dispatch = report` ("the report's mode") they first pass through their
+//! layer's queue, which is polled periodically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The queue receipts of one request or task. A *receipt* is the handle for deleting a received message or extending
-//! its lease, as in SQS. There are several if the message was redelivered or sent twice.
+//! The queue receipts of one request or task. There are several if the message was redelivered or sent twice.
 //!
 //! The leases of all are extended, and all are deleted together. A duplicate that was ignored would be received too often
 //! and end its request.

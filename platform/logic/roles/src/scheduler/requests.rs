@@ -74,7 +74,6 @@ pub(super) enum Progress {
     Waiting,
 }
 
-/// The table of requests.
 #[derive(Debug)]
 pub(super) struct Requests {
     dispatch: Dispatch,

@@ -3,9 +3,8 @@
 //!
 //! Everything else stays with the scheduler, from where a new set can take it at once.
 //!
-//! A worker has a fixed number of *slots*, each of which holds one task for its simulated service time. Calls of
-//! deployed functions use real CPU time, and are limited by their measured duration. A *class* is one operator or one
-//! function.
+//! Tasks with a service time are limited by the worker's slots. Calls of deployed functions use real CPU time, and are
+//! limited by their measured duration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! The scheduler's view of the worker sets (each a worker with its replicas): which can take tasks, which is least
-//! loaded, and the keys that verify their results.
+//! The scheduler's view of the worker sets: which can take tasks, which is least loaded, and the keys that verify their
+//! results.
 //!
 //! A set that let a task time out is *avoided* for a while, unless all others are too. A set whose worker is *blamed*
 //! for an invalid answer is *quarantined*, and that worker gets no tasks at all.
@@ -61,7 +61,6 @@ impl Set {
     }
 }
 
-/// All sets.
 #[derive(Debug)]
 pub(super) struct Sets {
     config: PlatformConfig,

@@ -52,7 +52,6 @@ impl Suspects {
         RECEIVE_LIMIT.saturating_sub(self.waiting.len())
     }
 
-    /// Whether a write records a test run.
     pub(super) fn is_test_run_write(&self, token: u64) -> bool {
         self.recording
             .as_ref()
@@ -219,7 +218,6 @@ impl Scheduler {
         }
     }
 
-    /// Deletes the record of a request's test runs.
     pub(super) fn delete_test_run_record(&mut self, id: RequestId, out: &mut Vec<Command>) {
         let token = self.new_token();
         out.push(Command::Port(PortCommand::DeleteKey {

@@ -1,8 +1,7 @@
 //! The order in which the waiting tasks of a layer get a set: operations and functions take turns, so that a backlog of
 //! one does not delay another.
 //!
-//! Each operator and each version of a function has a *class*, a FIFO queue of its tasks. The classes are served round-
-//! robin, one task per *turn*.
+//! Each class has a FIFO queue of its tasks. The classes are served round-robin, one task per *turn*.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

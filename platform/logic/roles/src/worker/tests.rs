@@ -332,7 +332,6 @@ fn missing_members_become_fault_events() {
     assert_eq!(set.done().len(), 1);
 }
 
-/// A mute leader is a fault of type II.
 #[test]
 fn a_mute_leader_becomes_a_fault_event_of_type_two() {
     let mut set = Set::new(&collect());
@@ -389,7 +388,6 @@ fn the_certified_value_wins_and_the_worker_reports_itself() {
     assert_eq!(refused.count(), 2);
 }
 
-/// Only control may configure and assign.
 #[test]
 fn only_the_control_plane_may_configure_and_assign() {
     let mut set = Set::new(&collect());

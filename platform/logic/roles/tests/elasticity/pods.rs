@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_model::{NodeId, Pod, PodPhase, PodSpec};
 
-/// One fake pod.
 #[derive(Clone, Debug)]
 pub(crate) struct FakePod {
     pub(crate) pod: Pod,

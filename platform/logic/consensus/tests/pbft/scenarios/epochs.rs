@@ -140,7 +140,6 @@ fn a_new_worker_is_served() {
     world.assert_answered_within(3_000);
 }
 
-/// Messages of the epoch before are refused.
 #[test]
 fn messages_of_a_past_epoch_are_refused() {
     let mut world = World::small(4, 7);
