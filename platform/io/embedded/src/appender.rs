@@ -1,7 +1,4 @@
 //! Makes commits durable in the log, and starts a checkpoint in the background when a segment is full.
-//!
-//! The write-ahead log has two segments, which take turns. A checkpoint writes the full segment's changes to the database
-//! tables, so that the segment can be reused. The salt is a number that identifies the records of one such turn.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;

@@ -1,7 +1,6 @@
 //! Shares the in-memory queues between tasks, and adds long polling: a receiver sleeps until a message may be available.
 //!
-//! A lease is the time for which a received message is hidden from other receivers. A queue's deadline is the next time at
-//! which a lease or a delay ends. A body is evicted if it was dropped from memory and is only on disk.
+//! A queue's deadline is the next time at which a lease or a delay ends.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

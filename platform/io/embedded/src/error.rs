@@ -65,7 +65,6 @@ impl Failure for Error {
 }
 
 impl Error {
-    /// A failed read.
     pub(crate) fn read(error: impl Into<redb::Error>) -> Self {
         Self::Read {
             detail: error.into().to_string(),

@@ -83,7 +83,6 @@ impl Feed {
     }
 }
 
-/// All feeds.
 #[derive(Debug, Default)]
 pub(crate) struct Feeds(Mutex<Vec<Arc<Feed>>>);
 

@@ -1,7 +1,7 @@
 //! The write-ahead log: a file of fixed size in which a commit is one write and one sync.
 //!
-//! It has two segments; one takes records while the other is checkpointed. Each use of a segment has a salt, one more than the
-//! last, and the tables store the first salt that is not checkpointed. So old records need not be erased.
+//! One segment takes records while the other is checkpointed. Each turn's salt is one more than the last, and the
+//! tables store the first salt that is not checkpointed. So old records need not be erased.
 //!
 //! A record begins at a sector, so that a torn write damages no earlier one. It is the salt, the length of its JSON (both
 //! 8 bytes, little-endian), the BLAKE3 hash of that, and the JSON: the record's number and its [`Changes`].

@@ -11,7 +11,6 @@ use tally_ports::{MetadataStore, Queue};
 
 const LAYER: QueueName = QueueName::Layer(Layer::Add);
 
-/// Polls the future once.
 fn poll_once<F: Future>(future: std::pin::Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
 }

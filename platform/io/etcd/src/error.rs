@@ -73,7 +73,6 @@ impl Failure for Error {
 }
 
 impl Error {
-    /// A failed call.
     pub(crate) fn call(call: &'static str, status: &Status) -> Self {
         // "etcdserver: mvcc: database space exceeded" has the code of too many requests.
         if status.code() == Code::ResourceExhausted && status.message().contains("space exceeded") {

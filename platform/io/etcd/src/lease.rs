@@ -1,4 +1,4 @@
-//! Leases: keys that live as long as their lease is renewed.
+//! Grants and renews leases.
 
 use std::time::Duration;
 

@@ -2,6 +2,21 @@
 //!
 //! `Etcd` is `tally_ports::MetadataStore`: a version is a modification revision, so no key has the same one twice. Keys that
 //! were created concurrently may share one. Reads are linearizable, which is etcd's default.
+//!
+//! # Terms
+//!
+//! The terms of `tally-ports` apply, but three words have etcd's meaning here.
+//!
+//! - A *revision* is etcd's counter of changes. A key's modification revision is that of its last write.
+//! - A *lease* keeps keys alive for as long as it is renewed.
+//! - A *member* is one server of etcd.
+//!
+//! # Example
+//!
+//! After `Etcd::connect`, the gateway stores an answer by `MetadataStore::put` with `Precondition::Absent`. That
+//! becomes a transaction which requires the modification revision 0, that of a missing key. Concurrent small writes of
+//! this kind share one (`group_commit.rs`). The result is `Put::Written` with the new revision. A second answer for the
+//! same key gets `Put::Refused` with the first.
 
 mod api;
 mod config;

@@ -28,7 +28,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After an election, the time that a call still gets. One that only waited for the new leader needs no more.
 const ELECTION_GRACE: Duration = Duration::from_millis(200);
 
-/// One server.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) uri: Uri,

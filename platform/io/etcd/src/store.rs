@@ -198,7 +198,6 @@ impl Etcd {
         }
     }
 
-    /// The range request for one key.
     fn key_range(&self, key: &str) -> RangeRequest {
         RangeRequest {
             key: self.key(key).into_bytes(),
@@ -219,7 +218,6 @@ impl Etcd {
     }
 }
 
-/// One operation of a transaction.
 fn operation(request: Request) -> RequestOp {
     RequestOp {
         request: Some(request),

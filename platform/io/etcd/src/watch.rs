@@ -25,7 +25,6 @@ const MIN_BACKOFF: Duration = Duration::from_millis(50);
 /// See [`MIN_BACKOFF`].
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
-/// The state of a watch.
 enum State {
     /// It must list: at the start, and when changes were missed.
     NeedsList,

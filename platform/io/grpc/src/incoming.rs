@@ -27,7 +27,6 @@ mod tests {
 
     use super::*;
 
-    /// Accepted connections send at once.
     #[tokio::test]
     async fn an_accepted_connection_sends_at_once() {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();

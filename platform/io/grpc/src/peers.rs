@@ -23,13 +23,11 @@ struct Peer {
     route: Option<(String, CancellationToken)>,
 }
 
-/// The table of peers.
 #[derive(Debug, Default)]
 pub(crate) struct Peers {
     table: Mutex<BTreeMap<NodeId, Peer>>,
 }
 
-/// A bounded channel of packets.
 pub(crate) fn packet_channel() -> (Outgoing, mpsc::Receiver<Vec<u8>>) {
     mpsc::channel(MAX_QUEUED_PACKETS)
 }

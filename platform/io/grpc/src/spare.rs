@@ -1,7 +1,6 @@
 //! What a warm spare serves until it is given an identity.
 //!
-//! A warm spare is a process that is started in advance, so that it can replace a failed worker or replica at once. An
-//! identity is a node id and an incarnation, which tells successive holders of that id apart.
+//! A warm spare is a process that is started in advance, so that it can replace a failed worker or replica at once.
 
 use std::io;
 

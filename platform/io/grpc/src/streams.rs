@@ -35,7 +35,6 @@ const REDIAL_MAX: Duration = Duration::from_millis(500);
 const SECRET_HEADER: &str = "tally-member";
 /// The header that carries the term of a scheduler that has a standby.
 const TERM_HEADER: &str = "tally-term";
-/// Largest frame.
 pub(crate) const MAX_FRAME_BYTES: usize = 8 * 1024 * 1024;
 
 /// Events of the transport.
@@ -288,7 +287,6 @@ pub(crate) fn authenticated_request<T>(message: T, secret: Option<&str>) -> Requ
     request
 }
 
-/// Compares in constant time.
 fn constant_time_eq(presented: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
     let presented = presented.as_encoded_bytes();
     let secret = secret.as_encoded_bytes();

@@ -28,13 +28,11 @@ impl Default for StatusCounters {
 /// Counts since the start of the process.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
-    /// Answers with a value.
     pub(crate) value_answers: AtomicU64,
     /// Answers with a failure, in the order of `Failure::ALL`.
     pub(crate) failure_answers: [AtomicU64; Failure::ALL.len()],
     /// The latency histogram, not cumulative. The last bucket has no upper bound.
     pub(crate) latency_buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
-    /// The sum of all latencies.
     pub(crate) latency_sum_micros: AtomicU64,
     statuses: StatusCounters,
     /// Requests in a handler now.
@@ -61,7 +59,6 @@ impl Metrics {
         self.latency_sum_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// Counts a response.
     pub(crate) fn record_response(&self, status: u16) {
         if let Some(counter) = self.statuses.0.get(usize::from(status)) {
             counter.fetch_add(1, Ordering::Relaxed);

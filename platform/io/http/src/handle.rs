@@ -1,6 +1,5 @@
 //! Connects the HTTP handlers with the gateway: handlers send calls, the gateway's driver answers them.
 //!
-//! The gateway is the state machine that accepts requests and stores their answers; its driver is the task that runs it.
 //! Each call gets an id and a one-shot channel, on which the handler waits until the driver responds to that id.
 
 use std::collections::{BTreeSet, HashMap};

@@ -1,7 +1,7 @@
 //! `/fn/{name}/...`: passes any request to a function that is deployed for HTTP, and its certified response back.
 //!
-//! The platform's replicas run the function and sign its result; their signatures are the certificate. The time and the
-//! random seed are chosen here, once, so that every replica computes the same response.
+//! The platform's replicas run the function and certify its result. The time and the random seed are chosen here, once,
+//! so that every replica computes the same response.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -235,7 +235,6 @@ pub(crate) fn number_header(headers: &HeaderMap, name: &HeaderName) -> Result<Op
     number.map(Some)
 }
 
-/// A request id.
 pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
     text.parse()
         .map_err(|error| ApiError::bad_request(format!("{error}")))

@@ -1,5 +1,4 @@
-//! A ring buffer of the latest observations (events that the platform's components report), numbered so that each reader
-//! can follow at its own pace.
+//! A ring buffer of the latest observations, numbered so that each reader can follow at its own pace.
 //!
 //! Readers have a position and no buffer, so any number of slow ones costs nothing. A reader that falls behind the oldest
 //! entry learns how many it missed.
@@ -15,7 +14,6 @@ pub(crate) const CAPACITY: usize = 100_000;
 /// Entries handed out at once.
 const PAGE_SIZE: usize = 256;
 
-/// The journal.
 #[derive(Debug)]
 pub(crate) struct Journal {
     ring: Mutex<Ring>,

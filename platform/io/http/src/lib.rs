@@ -4,7 +4,13 @@
 //! [`tally_model::Limits`]. The accept loop (`tally-listen`) limits connections, and each connection has one request at a
 //! time.
 //!
-//! # Connecting a gateway
+//! The terms of `tally-model` apply. A *tag* is a label that a client puts on its requests with the `Tally-Tag` header,
+//! to get all their answers in one stream.
+//!
+//! # Example
+//!
+//! `routes.rs` gives `POST /v1/expressions` to `submit::submit`, which sends `GatewayEvent::Submit` to the gateway of
+//! `tally-roles`. When its `Response::Accepted` reaches `GatewayHandle::execute`, the client gets 202 and the id.
 //!
 //! A [`GatewayHandle`] is shared by the handlers and by the gateway's driver. The driver does this:
 //!

@@ -101,7 +101,6 @@ pub(crate) fn discarded_error() -> ApiError {
     ApiError::new(StatusCode::GONE, "discarded", message)
 }
 
-/// The id in a path.
 pub(crate) fn id_from_path(path: Result<Path<String>, PathRejection>) -> Result<RequestId, ApiError> {
     let Path(text) = path.map_err(|error| ApiError::bad_request(error.body_text()))?;
     input::request_id(&text)
@@ -115,7 +114,6 @@ pub(crate) fn query_parameters(uri: &Uri) -> Result<Vec<(String, String)>, ApiEr
         .map_err(|error| ApiError::bad_request(error.body_text()))
 }
 
-/// The error for an unknown query parameter.
 pub(crate) fn unknown_parameter_error(name: &str, known_parameters: &str) -> ApiError {
     // The name may be of any length, so only its start is quoted.
     let name: String = name.chars().take(40).collect();

@@ -1,7 +1,4 @@
 //! The status of the platform, for operators.
-//!
-//! A layer is the task queue of one operation, such as `add`, with the sets that serve it. A set is one worker with its
-//! replicas, if it has any.
 
 use std::pin::Pin;
 

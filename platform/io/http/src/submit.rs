@@ -22,7 +22,6 @@ const TAG_HEADER: HeaderName = HeaderName::from_static("tally-tag");
 const WORK_KEY_HEADER: HeaderName = HeaderName::from_static("tally-work-key");
 /// Longest idempotency key.
 pub(crate) const MAX_KEY_LEN: usize = 200;
-/// Longest tag.
 pub(crate) const MAX_TAG_LEN: usize = 100;
 
 /// `POST /v1/expressions`.

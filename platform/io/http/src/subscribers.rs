@@ -1,6 +1,4 @@
 //! Subscribers to the answers of a tag, each with a bounded buffer of its own.
-//!
-//! A tag is a label that a client puts on its requests with the `Tally-Tag` header, to get all their answers in one stream.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,7 +1,4 @@
 //! Implements the cluster port (the `Cluster` trait) on one Kubernetes namespace: pods, services and the pod watch.
-//!
-//! A member is a worker or a replica, and a layer is all members that compute one operation. A warm spare is an idle pod
-//! that can replace a failed member at once.
 
 mod budget;
 mod placement;

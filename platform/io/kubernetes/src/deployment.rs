@@ -1,6 +1,4 @@
 //! The Deployments of workers: their sizes, and copies for further layers.
-//!
-//! A layer is the workers that compute one operation, such as `add`.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;

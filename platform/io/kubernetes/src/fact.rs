@@ -101,7 +101,6 @@ fn missing_image(container: &ContainerStatus) -> Option<String> {
     ))
 }
 
-/// The latest termination in a container's status.
 fn last_termination(container: &ContainerStatus) -> String {
     let termination =
         |state: &Option<ContainerState>| state.as_ref().and_then(|state| state.terminated.clone());

@@ -1,4 +1,15 @@
 //! The platform on Kubernetes: the cluster port, and what an operator needs: autoscalers, jobs, logs and pod states.
+//!
+//! `Kubernetes` implements the port `Cluster` for the fleet, and `ApiClient` has the operator's actions. The terms of
+//! `tally-model` and `tally-ports` apply. A *node* is a machine of the cluster, except in a `NodeId`, which names a
+//! member.
+//!
+//! # Example
+//!
+//! The fleet calls `Cluster::create_pod` with the `PodSpec` of `add-1/worker`. `Kubernetes` claims a warm spare if one
+//! fits (`cluster/spares.rs`), and otherwise creates a pod from its `Template`. The new process sends an
+//! `Announcement`, so `Cluster::watch_pods` can report it as running before the kubelet does. `read_pod` turns the pod
+//! of Kubernetes into the `Pod` that the fleet sees.
 
 mod announcement;
 mod api_client;

@@ -1,5 +1,5 @@
-//! Builds the Kubernetes pods of workers and replicas (the platform's members) from a template, and converts Kubernetes pods
-//! to the simpler `Pod` of the cluster port, the `Cluster` trait.
+//! Builds the Kubernetes pods of members from a template, and converts Kubernetes pods to the simpler `Pod` of the
+//! cluster port, the `Cluster` trait.
 
 use std::collections::BTreeMap;
 
@@ -101,7 +101,6 @@ impl Template {
         pod
     }
 
-    /// Builds the pod for `spec`.
     pub(crate) fn member_pod(&self, spec: &PodSpec, owner: Option<OwnerReference>) -> KubePod {
         let mut pod = self.0.clone();
         let component = component(spec.node);
@@ -164,7 +163,6 @@ fn allow_functions(container: &mut Container) {
     limits.insert("memory".to_owned(), Quantity(FUNCTIONS_MEMORY.to_owned()));
 }
 
-/// Whether a spare has the memory that `node` needs.
 pub(crate) fn has_memory_for(spare: &KubePod, node: NodeId) -> bool {
     let mut containers = spare.spec.iter().flat_map(|spec| &spec.containers);
     let limit = containers.find_map(|container| container.resources.as_ref()?.limits.as_ref()?.get("memory"));

@@ -1,4 +1,4 @@
-//! Writes observations (events that the platform's components report) as JSON lines, to a file or to standard output.
+//! Writes observations as JSON lines, to a file or to standard output.
 
 use std::io::{Result, Write};
 use std::path::PathBuf;

@@ -57,7 +57,6 @@ const REDRIVE: &str = "RedrivePolicy";
 /// A redrive policy, as the client wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RedrivePolicy {
-    /// The ARN of the dead-letter queue.
     pub(crate) dead_letter_arn: String,
     /// How often a message may be received before it moves there (`maxReceiveCount`).
     pub(crate) max_receives: u32,

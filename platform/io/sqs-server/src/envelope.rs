@@ -75,7 +75,6 @@ impl Envelope {
     }
 }
 
-/// Milliseconds of Unix time.
 pub(crate) fn unix_millis() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)

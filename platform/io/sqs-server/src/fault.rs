@@ -72,7 +72,6 @@ impl SqsError {
         )
     }
 
-    /// The status of the response.
     pub(crate) fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.kind.wire_form().status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
@@ -97,7 +96,6 @@ impl SqsError {
         format!("{};{party}", self.code())
     }
 
-    /// The body of the response.
     pub(crate) fn body(&self) -> String {
         serde_json::json!({ "__type": self.kind.wire_form().json_type, "message": self.message }).to_string()
     }

@@ -26,7 +26,6 @@ const JSON: &str = "application/x-amz-json-1.0";
 /// Bytes of requests are counted in units of this many.
 const BUDGET_UNIT_BYTES: usize = 1024;
 
-/// A response of this server.
 pub(crate) type HttpResponse = Response<Full<Bytes>>;
 
 /// The server as the accept loop sees it.
@@ -171,7 +170,6 @@ impl Tower<Request<Incoming>> for App {
     }
 }
 
-/// The action that a request asks for.
 fn requested_action(headers: &HeaderMap) -> Option<&str> {
     headers
         .get("x-amz-target")?

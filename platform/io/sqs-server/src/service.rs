@@ -46,7 +46,6 @@ impl Call<'_> {
         format!("http://{}/{ACCOUNT}/{name}", self.host)
     }
 
-    /// The ARN of a queue.
     pub(crate) fn arn_of(self, name: &str) -> String {
         format!("arn:aws:sqs:{}:{ACCOUNT}:{name}", self.service.config.region)
     }

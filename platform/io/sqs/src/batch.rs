@@ -55,7 +55,6 @@ where
     Ok(failure_by_entry)
 }
 
-/// An entry that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FailedEntry {
     /// Its position in the batch, which is its id in the call.

@@ -18,7 +18,6 @@ use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use crate::config::Credentials;
 use crate::{Error, SqsConfig};
 
-/// Timeout of connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout of one attempt of a call that does not wait for messages.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);

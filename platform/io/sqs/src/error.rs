@@ -132,7 +132,6 @@ impl Error {
     }
 }
 
-/// Whether a code is transient.
 pub(crate) fn is_transient_code(code: &str) -> bool {
     TRANSIENT_CODES.contains(&strip_namespace(code))
 }

@@ -1,6 +1,4 @@
 //! Deleting and extending by receipt, in concurrent batches of ten; stale receipts are counted as far as SQS reports them.
-//!
-//! A receipt is stale if its message has been deleted or received again since.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -83,7 +83,6 @@ impl Sqs {
 }
 
 impl Inner {
-    /// Where a queue is.
     pub(crate) fn url(&self, queue: QueueName) -> &str {
         &self.urls[queue.index()]
     }

@@ -177,7 +177,6 @@ async fn moto_passes_the_suite() {
     on_emulator(emulator::Kind::Moto, &settings).await;
 }
 
-/// MiniStack passes the suite.
 #[tokio::test]
 async fn ministack_passes_the_suite() {
     on_emulator(emulator::Kind::MiniStack, &suite()).await;

@@ -1,7 +1,7 @@
 //! The WebAssembly engine: how it compiles a module, links it to WASI, and runs it on fuel.
 //!
-//! The running module is the guest. Its work is metered in fuel. The engine's store gets the fuel in portions from a reserve:
-//! whenever a portion runs out, the guest pauses and its time limits are checked.
+//! The engine's store gets the fuel in portions from a reserve: whenever a portion runs out, the guest pauses and its
+//! time limits are checked.
 
 use wasmi::{
     Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, Func, Linker, Module,

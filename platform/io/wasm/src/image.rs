@@ -1,4 +1,4 @@
-//! What every call of a handler starts from: its files, and its interpreter's memory after loading it.
+//! Stores and restores the image of a handler.
 //!
 //! The image is a custom section of the interpreter's module. So it is part of the function's version, and is stored, fetched and
 //! checked like any other module. The section has the unpacked size, and then a Zstandard frame. That holds the files after their

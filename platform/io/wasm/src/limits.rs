@@ -1,4 +1,4 @@
-//! The resource limits of one call of a WebAssembly function (the guest). Fuel is the engine's deterministic measure of work.
+//! The resource limits of one call.
 //!
 //! Fuel does not bound time: a cache miss or a branch with many values costs one unit. So a member also stops a call by
 //! its CPU time, and then does not vote.
@@ -16,7 +16,6 @@ pub(crate) const LOAD_FUEL: u64 = 20 * FUEL_PER_CALL;
 pub(crate) const LOAD_CPU_TIME: Duration = Duration::from_mins(3);
 /// The fuel of a brief call, which is one by `Program::call_briefly`.
 pub(crate) const BRIEF_FUEL: u64 = FUEL_PER_CALL / 25;
-/// The CPU time of a brief call.
 pub(crate) const BRIEF_CPU_TIME: Duration = Duration::from_millis(500);
 /// A call's wall-clock limit, as a multiple of its CPU time limit. On a crowded machine the scheduler would otherwise
 /// consider the worker and its replicas unresponsive and replace them, and the call would start over for ever.

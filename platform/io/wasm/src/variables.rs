@@ -42,7 +42,6 @@ pub fn salt_of(module: &[u8]) -> Option<Salt> {
     split_section(module).map(|(salt, _)| *salt)
 }
 
-/// The variables of a module.
 pub(crate) fn variables_of(module: &[u8]) -> Variables {
     let text = split_section(module).and_then(|(_, text)| str::from_utf8(text).ok());
     let mut variables = Variables::default();

@@ -2,6 +2,15 @@
 //!
 //! [`encode`] and [`decode`] convert a [`Packet`]; [`services`] is the generated code of the gRPC services. A field beyond its
 //! limit gives an [`Error`] that names it; no input makes the decoder panic or allocate more than it was given.
+//!
+//! The packets are those of `tally-roles`, `tally-grpc` carries their bytes, and the terms of `tally-model` apply. A
+//! function named after a type, such as `job`, encodes it. Its counterpart `to_job` decodes it and checks its limits.
+//!
+//! # Example
+//!
+//! The scheduler sends a task as `Packet::Assign`. `encode` converts it with `types::task` to its message in
+//! `proto/packet.proto`, and returns the bytes. At the worker, `decode` checks their number against `MAX_PACKET`, and
+//! `types::to_task` restores the task. A required field that is absent gives `Error::Missing` with its name.
 
 mod call_output;
 mod decode;

@@ -1,7 +1,4 @@
 //! Converts messages between the members of a set to and from protobuf.
-//!
-//! A set is a worker and the replicas that vote on its results. A function named after a type, such as `propose`, encodes
-//! it. Its counterpart `to_propose` decodes it and checks its limits.
 
 use tally_consensus::{
     Body, Commit, Digest, Health, Item, MAX_BATCH, MAX_SIGNATURE, Message, NoQuorum, PrePrepare, Propose,

@@ -1,6 +1,4 @@
 //! Converts the types inside packets to and from protobuf.
-//!
-//! A function named after a type, such as `job`, encodes it. Its counterpart `to_job` decodes it and checks its limits.
 
 use tally_consensus::{MAX_OUTCOME, max_outcome_bytes};
 use tally_expression::MAX_TEXT_BYTES;

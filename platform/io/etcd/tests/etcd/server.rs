@@ -35,7 +35,6 @@ impl Server {
         Self::start_cluster(1, arguments).await?.pop()
     }
 
-    /// Starts the members of one cluster.
     pub(crate) async fn start_cluster(size: usize, arguments: &'static [&'static str]) -> Option<Vec<Self>> {
         if Command::new("etcd")
             .arg("--version")
@@ -126,7 +125,6 @@ impl Server {
         self.wait_until_ready().await;
     }
 
-    /// Deletes its files.
     pub(crate) fn wipe_data(&self) {
         std::fs::remove_dir_all(self.directory.path().join("data")).unwrap();
     }

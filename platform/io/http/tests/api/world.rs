@@ -27,7 +27,6 @@ impl StatusSource for EmptyStatus {
     }
 }
 
-/// A port of the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Port {
     Queue,
@@ -263,7 +262,6 @@ impl Fake {
     }
 }
 
-/// A connection.
 pub(crate) struct Client {
     pub(crate) socket: TcpStream,
 }

@@ -13,7 +13,6 @@ pub(crate) struct Client {
     _directory: tempfile::TempDir,
 }
 
-/// One response.
 #[derive(Debug)]
 pub(crate) struct Response {
     pub(crate) status: u16,

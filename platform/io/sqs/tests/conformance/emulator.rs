@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 /// Long enough for a Python program to start on a busy machine.
 const START: Duration = Duration::from_mins(1);
 
-/// Which emulator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
     /// `moto[server]`, Apache-2.0.

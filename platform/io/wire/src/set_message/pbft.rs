@@ -1,4 +1,4 @@
-//! Converts messages of PBFT (Practical Byzantine Fault Tolerance) to and from protobuf. The `to_` functions decode.
+//! Converts messages of PBFT (Practical Byzantine Fault Tolerance) to and from protobuf.
 //!
 //! The platform's other consensus protocol uses the names `PrePrepare`, `Commit` and `Reply` in the schema, so PBFT's messages
 //! of these names travel as `Preorder`, `PreparedVote` and `Executed`.
