@@ -1,7 +1,7 @@
 //! Parses the arms of a comparison on the platform, as in `--against hpa,protocol=none`.
 //!
-//! An arm is one of the configurations being compared: a label, and overrides of the experiment's settings. A baseline
-//! is a predefined arm that stands for ordinary Kubernetes, with plain pods: workers that no replicas check.
+//! Each arm becomes a label and overrides of the experiment's settings. The predefined baselines stand for ordinary
+//! Kubernetes, with plain pods: workers that no replicas check.
 
 use tally_config::Experiment;
 use tally_model::{Protocol, Scaler};

@@ -1,7 +1,7 @@
 //! `tally sim --calibrate`: fits the simulation's costs to this machine, and measures the error that remains.
 //!
-//! The costs are the durations that the simulation assumes, such as that of a commit. Experiments run on real processes
-//! with several seeds. Half of the runs train the fit, and the other half are held out to test it.
+//! Experiments run on real processes with several seeds. Half of the runs train the fit, and the other half are held
+//! out to test it.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,7 +1,4 @@
 //! `tally evaluate`: the platform beside its Kubernetes baselines, as one report.
-//!
-//! The report has a section for each topic, such as bursts or recovery. A topic compares several configurations, its
-//! arms. The venue is where they run: in the simulation, as local processes, or on a cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -3,9 +3,8 @@
 //! Each topic is an ordinary comparison. All of them are recorded below one directory, where a later call finds the trials that
 //! are done.
 //!
-//! A topic's arms are the configurations that it compares, and its venue is where they run: in the simulation, as local
-//! processes, or on a cluster. Some topics make a worker return wrong results (lie). The baseline has no
-//! replicas to mask that, so its wrong answers are expected and do not decide the exit code.
+//! Some topics make a worker return wrong results (lie). The baseline has no replicas to mask that, so its wrong
+//! answers are expected and do not decide the exit code.
 
 mod functions;
 pub(crate) mod lost_node;

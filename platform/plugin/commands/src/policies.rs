@@ -1,7 +1,7 @@
 //! `tally sim FILE... --policies a,b`: compares policies on the same arrivals in virtual time, in one report.
 //!
-//! The policies are autoscaling policies. Each runs on every case with every seed. A case is one experiment with one
-//! combination of the values of `--sweep`, which is called a point.
+//! The policies are autoscaling policies. Each runs on every case with every seed. Every experiment gives one case for
+//! each point.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! `tally replay RUN` and `tally replay --seed N`: repeat a simulation, print one line per event, and compare the trace
 //! with the recorded one.
 //!
-//! A trace is the hash of all events of a simulation, so equal traces show that the run was repeated exactly.
+//! Equal traces show that the run was repeated exactly.
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
-//! What the platform adds to `tally run`: `--target`, `--attach`, and the configurations (arms) that `--against` can
-//! compare.
+//! What the platform adds to `tally run`: `--target`, `--attach`, and the arms that `--against` can compare.
 
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;

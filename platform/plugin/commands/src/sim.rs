@@ -1,8 +1,7 @@
 //! `tally sim [FILE...]`: runs the platform in a deterministic simulation with virtual time.
 //!
-//! With files, it runs those experiments or compares scaling policies on them. Without files, it runs a swarm: each
-//! seed draws a random platform, load and faults. `--twins` runs every scenario in which two replicas share one
-//! identity.
+//! With files, it runs those experiments or compares scaling policies on them. Without files, it runs a swarm.
+//! `--twins` runs every scenario of twins.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Runs plans in virtual time and records them like any other run; also runs swarms, which combine random platforms,
-//! loads and faults.
+//! Runs plans in virtual time and records them like any other run; also runs swarms.
 
 mod arm;
 mod calibration;

@@ -12,7 +12,6 @@ use crate::args::Status;
 use tally_output::{Exit, Output};
 use tally_supervisor::Process;
 
-/// The timeout of a status query.
 const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Shows the platform that `up` started; with `--leaks`, every process of Tally whose owner is gone.

@@ -1,7 +1,4 @@
-//! The cases of a comparison of policies: every file, at every point of the sweep, with every seed.
-//!
-//! A point is one combination of the swept values: `--sweep a=1,2 --sweep b=3,4` has four. The policies are autoscaling
-//! policies.
+//! The cases of a comparison of scaling policies: every file, at every point of the sweep, with every seed.
 
 use std::path::Path;
 

@@ -1,8 +1,7 @@
 //! Reads and validates `[[fault]]` tables that target Tally's own platform: which kinds of fault it supports, and whom
 //! they hit.
 //!
-//! A member is a worker or a replica, and a set is a worker with its replicas. A layer is a pool of sets, such as those
-//! for additions. Despite its name, a `FaultType` is the role of the victim.
+//! Despite its name, a `FaultType` is the role of the victim.
 
 mod clock;
 mod corrupt;
@@ -302,7 +301,6 @@ impl FaultTarget for Members {
     }
 }
 
-/// Reads the value of `member`.
 fn read_member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
     table.refuse(
         &["role", "pick", "operation", "victims"],

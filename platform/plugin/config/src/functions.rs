@@ -1,6 +1,4 @@
-//! Finds out which functions an experiment's expressions call, and which layers (pools of workers) they use.
-//!
-//! A function is either a WebAssembly module or synthetic, which means that it has only a service time.
+//! Finds out which functions an experiment's expressions call, and which layers they use.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,31 @@
 //! The platform's part of an experiment file: `[platform]`, `[live]`, and the expressions that loads send to it.
 //!
-//! [`Platform`] plugs them into `tally-config`. [`PlatformExperiment`] and [`PlatformPlan`] give typed access to the result.
+//! [`Platform`] plugs them into `tally-config`. [`PlatformExperiment`] and [`PlatformPlan`] give typed access to the
+//! result.
+//!
+//! # Terms
+//!
+//! The terms of `tally-config` and `tally-model` apply.
+//!
+//! - A *shape* says which expressions a load sends: single operations, trees, chains, a mix of shapes, or a given list.
+//! - A *synthetic* function has only a service time. Any other function is a WebAssembly module.
+//!
+//! # Example
+//!
+//! ```toml
+//! [platform]
+//! scaler = "fixed-1"
+//!
+//! [[load]]
+//! name = "single"
+//! rate = "20/s"
+//! expr = { kind = "flat" }
+//! ```
+//!
+//! `tally_config::parse` reads a file with these tables in the format that `format` returns. It leaves `[platform]` to
+//! `settings::read`, whose `PlatformConfig` is then available as `PlatformExperiment::platform`, and `expr` becomes a
+//! `Shape`. When `Plan::expand` schedules the load, `plan::requests` draws an expression of that shape for each
+//! request, from a random stream that the experiment's seed determines.
 
 mod experiment;
 mod explain;

@@ -48,7 +48,6 @@ pub fn user_requests(load: &ClosedLoad, user: u32) -> impl Iterator<Item = Paylo
         .map(move |expression| payload(expression, work_seeds.word()))
 }
 
-/// The length of a forecast's buckets.
 const FORECAST_BUCKET: Duration = Duration::from_millis(500);
 
 /// What a plan means for the platform.

@@ -5,9 +5,8 @@
 //!
 //! # Definitions
 //!
-//! A *request* is an entry of the plan; its *operation* is its line in the history. *Accepted* means that the client saw a 202
-//! (or 200): the platform then owes exactly one outcome. A request whose 202 was lost is *unknown* (Jepsen's info) and nothing
-//! is owed for it, unless a retry under its idempotency key showed that it was accepted.
+//! A request whose 202 was lost is *unknown* (Jepsen's info) and nothing is owed for it, unless a retry under its
+//! idempotency key showed that it was accepted.
 //!
 //! | finding | definition | safety |
 //! |---|---|---|

@@ -1,7 +1,4 @@
 //! Extracts view changes and scaling decisions from the platform's event log.
-//!
-//! A set of replicas changes its view when it moves to another leader. An epoch is the period between two changes of
-//! the set's membership. A layer is a pool of sets that is scaled as a unit.
 
 use std::collections::{BTreeMap, BTreeSet};
 

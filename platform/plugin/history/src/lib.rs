@@ -1,4 +1,6 @@
-//! The platform in Tally's history: its lines and files, its metrics, and its checker.
+//! The platform in Tally's history: its lines and files, its metrics, and its checker. `tally-platform-target` and
+//! simulated trials write this record, and `tally-platform-reports` reads it. `register` adds the metrics and the
+//! checker to those of the harness.
 //!
 //! ```text
 //! trials/0001/
@@ -13,6 +15,30 @@
 //!   kind.json                KindConditions, in a trial on kind
 //!   simulation.json          in a simulated trial
 //! ```
+//!
+//! # Terms
+//!
+//! The terms of `tally-history`, `tally-model` and `tally-roles` apply, and `tally-platform-cluster` defines live
+//! autoscalers.
+//!
+//! - A *request* is an entry of the plan, and `n` is its number there. Its line in the history is an `Operation`.
+//! - A request is *accepted* if the client saw a 202 (or 200). The platform then owes exactly one outcome.
+//! - A *reread* fetches an answer by its id, because it is missing or to see that it has not changed.
+//! - A *stray* is an answer under an id that no request of the trial is known to have.
+//! - The *oracle* gives the correct answer to an expression: from the reference evaluator or, if the expression calls
+//!   functions, from a table that was computed before the load.
+//! - The *audit* checks that an answer's certificates are valid, that its tasks belong to the expression, and that
+//!   together they give the answer.
+//! - A *scale-up* is one busy period of a layer in which the policy asked for more sets. Its *onset* is the task that
+//!   made the empty layer busy. An *overload* is a busy period in which the depth rose above the threshold.
+//!
+//! # Example
+//!
+//! A trial sends `(1+2)*4`, and the answer 12 arrives with two certified tasks. `PlatformWriter::operation` writes the
+//! request to the history and moves the tasks to the certificates. Later, `PlatformChecker` reads the line and compares
+//! its outcome with `Oracle::evaluate`. It would report 13 as *wrong*, and an accepted request without an outcome as
+//! *lost*; `checker.rs` defines every finding. If the answer is in the audit's sample, its two certificates are
+//! verified with the `TrialKeys`, and its tasks are compared with those of `Oracle::trace`.
 
 mod audit_result;
 mod checker;

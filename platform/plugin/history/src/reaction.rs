@@ -1,13 +1,11 @@
 //! The reaction of scaling in nine stages, from the first task of a surge to the end of its backlog, computed from the
 //! platform's observations alone.
 //!
-//! A scale-up is one *episode* of one layer. It begins when the empty layer becomes busy, and ends when it is empty again.
-//! It is listed if the depth rose above the threshold or the policy asked for more sets. A set belongs to it if the first
-//! call for the set was accepted after the episode's first decision; of several, the one that answered first gives the
-//! times of the stages.
+//! An *episode* begins when an empty layer becomes busy, and ends when it is empty again. It is listed if it is a
+//! scale-up or an overload. A set belongs to it if the first call for the set was accepted after the episode's first
+//! decision; of several, the one that answered first gives the times of the stages.
 //!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. A layer's
-//! depth is its number of unfinished tasks. A call is the request to create a member (worker or replica) of a set.
+//! A *call* here is the request to create a member of a set.
 
 use std::collections::BTreeMap;
 

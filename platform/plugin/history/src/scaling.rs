@@ -1,6 +1,4 @@
 //! The platform's scaling metrics, from its samples and observations.
-//!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks.
 
 use tally_history::{Function, Metric, Sample, Scaling, Summary, Window};
 use tally_model::{Observation, Step};

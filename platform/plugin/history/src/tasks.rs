@@ -1,6 +1,4 @@
 //! How long tasks waited and how long they took, per layer and per request, from the times in the certificates.
-//!
-//! A task is one operation of a request's expression, and a layer is the pool of workers that computes it.
 
 mod dependencies;
 mod skim;

@@ -1,7 +1,4 @@
 //! What scales the workers of an arm: a policy of the platform, a model of Kubernetes, or Kubernetes itself.
-//!
-//! An arm is one of the configurations that are compared. A "live" autoscaler is a real Kubernetes object; a "model"
-//! is Tally's implementation of the same algorithm.
 
 use serde_json::Value;
 use tally_model::{Protocol, Scaler};

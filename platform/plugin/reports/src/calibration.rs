@@ -1,7 +1,7 @@
 //! Compares virtual time with real time: the same settings, run both ways.
 //!
-//! If a comparison has a simulated and a real configuration (arm) with equal settings, the report shows the relative
-//! error of each simulated latency.
+//! If a comparison has a simulated and a real arm with equal settings, the report shows the relative error of each
+//! simulated latency.
 
 use serde::{Deserialize, Serialize};
 use tally_history::{Function, Metric};

@@ -1,7 +1,4 @@
 //! The correctness of the platform's answers, and the audit of their certificates.
-//!
-//! A certificate holds the signatures of the replicas that agreed on a task's result. The audit verifies them after
-//! the trial.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +14,6 @@ use crate::metrics::events;
 /// Fallbacks that are named; the others are counted.
 const MAX_LISTED_FALLBACKS: usize = 5;
 
-/// Stores the results of the audit.
 pub(crate) fn store_audit(correctness: &mut Correctness, check: &Extra) {
     let audit = Audit::of(check);
     let flaws = audit.flaws.iter().map(|(name, finding)| (name, finding.count));

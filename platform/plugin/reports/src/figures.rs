@@ -1,7 +1,6 @@
 //! The metrics that an evaluation adds to those of a comparison.
 //!
-//! The evaluation is the report that compares Tally's platform with Kubernetes. These metrics need a run's settings
-//! or files, or appear only there. An arm is one of the configurations that are compared.
+//! These metrics need a run's settings or files, or appear only there.
 
 pub(crate) mod burst;
 pub(crate) mod critical_path;

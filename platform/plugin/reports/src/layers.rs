@@ -1,7 +1,4 @@
 //! The layers over time: their queues, their worker sets, and where tasks spend their time.
-//!
-//! A layer is a task queue with its workers. It scales in worker sets: a worker and the replicas that check its
-//! results.
 
 use tally_model::{Layer, Observation, Step};
 use tally_platform_history::{LayerSample, LayerTimes, layers};

@@ -1,4 +1,27 @@
-//! What reports say about Tally's own platform: its layers, scaling and certificates, its evaluation, and its scaling policies.
+//! What reports say about Tally's own platform: its layers, scaling and certificates, its evaluation, and its scaling
+//! policies.
+//!
+//! `Platform` adds sections to the reports of `tally-reports`, from what `tally-platform-history` has recorded. An
+//! `Evaluation` and a `PolicyComparison` are reports of their own, for which `tally-platform-commands` runs the trials.
+//!
+//! # Terms
+//!
+//! The terms of `tally-reports`, `tally-model`, `tally-scaling` and `tally-platform-history` apply.
+//!
+//! - The *evaluation* is the report that compares the platform with Kubernetes. Each of its *topics*, such as bursts or
+//!   recovery, is one comparison of several arms.
+//! - The *venue* is where a topic runs: in the simulation, as local processes, or on a cluster.
+//! - A *model* of an autoscaler is Tally's implementation of the algorithm that a live one runs.
+//! - A *case* is one simulated experiment in a comparison of scaling policies. Each policy on it is an arm.
+//! - The *control* is the first window of a trial in a comparison of recovery. It has no fault, and each later window
+//!   has one.
+//!
+//! # Example
+//!
+//! A live autoscaler scaled a layer during a trial. `Platform::complete_trial` reads the trial's `hpa.jsonl`, lets
+//! `compare_with_model` recompute each reconcile, and stores a `LiveAutoscaler` in the trial's results. When a report
+//! on that trial reaches `Slot::BeforeFaults`, `Platform::trial` writes the section "the live HPA and its model" into
+//! the `Document`, which `tally-reports` renders.
 
 mod arms;
 mod calibration;

@@ -1,7 +1,4 @@
-//! Compares the decisions of a real (live) HorizontalPodAutoscaler with those of Tally's model of it.
-//!
-//! A reconcile is one pass of the autoscaler's control loop: it reads the metric and decides on a number of
-//! replicas.
+//! Compares the decisions of a live HorizontalPodAutoscaler with those of Tally's model of it.
 
 mod replay;
 

@@ -1,7 +1,4 @@
 //! The platform's own metrics in a comparison.
-//!
-//! A layer is a task queue with its workers. It scales in worker sets: a worker and the replicas that check its
-//! results. The onset is the first task of a busy period.
 
 use tally_history::Function::{Max, Value};
 use tally_history::{Metric, Window};

@@ -3,9 +3,7 @@
 //! The seed is the unit: what a policy scored on the cases of one seed is combined first, then medians and intervals
 //! are taken over the seeds.
 //!
-//! A case is one simulated experiment, and an arm is one policy on one case. Policies scale worker sets (a worker
-//! with its replicas). They are measured against the ideal: the policy `clairvoyant`, which knows all arrivals in
-//! advance.
+//! Policies are measured against the ideal: the policy `clairvoyant`, which knows all arrivals in advance.
 
 mod report;
 

@@ -1,9 +1,6 @@
 //! How fast the platform scaled up: for each scale-up of a trial, and as medians for each arm of a comparison.
 //!
-//! A scale-up passes through nine stages, from the onset (the first task of a busy period) to the drained backlog.
-//! An overload is a busy period in which the queue depth passed the threshold. A layer is a task queue with its
-//! workers. It scales in worker sets: a worker and the replicas that check its results. An arm is one of the
-//! configurations that are compared.
+//! A scale-up passes through nine stages, from the onset to the drained backlog.
 
 use std::collections::BTreeSet;
 
@@ -215,7 +212,6 @@ fn most_complete_scale_ups<'a>(episodes: &[&'a ScaleUp]) -> Vec<&'a ScaleUp> {
     }
 }
 
-/// The stages after the onset.
 fn stages_after_onset() -> impl Iterator<Item = Stage> {
     Stage::ALL.into_iter().skip(1)
 }

@@ -1,8 +1,8 @@
 //! Compares a baseline and the platform fault by fault, and each fault with a control. All windows are equally long, so a slow
 //! repair does not widen the window in which the outage is measured.
 //!
-//! The measure phase of each trial is split into windows: first the control, which has no fault, then one window per
-//! fault. A victim is the process that a fault hits. A liar is a process that a fault makes return wrong results.
+//! The measure phase of each trial is split into windows: first the control, then one for each fault. A liar is a
+//! process that a fault makes return wrong results.
 
 mod repair;
 mod trial;

@@ -1,6 +1,6 @@
 //! How far simulated latencies were from measured ones. Every simulated report begins with that.
 //!
-//! A simulation charges virtual time for what the platform does. These "costs" are built in, or fitted to a machine.
+//! A simulation's costs are built in, or fitted to a machine.
 
 use std::fmt;
 

@@ -1,5 +1,4 @@
-//! Builds the faults that the platform supports, on this host and on a cluster. Most of them hit its members: the workers
-//! and their replicas.
+//! Builds the faults that the platform supports, on this host and on a cluster. Most of them hit its members.
 //!
 //! The platform ends each fault itself, so a fault ends even if the harness is gone. This side chooses the victims, requests the
 //! fault, and watches it.

@@ -1,8 +1,7 @@
 //! Prepares the WebAssembly functions of an experiment.
 //!
-//! Before the load, each expression that calls one is computed in this process. The results form the oracle against which the
-//! platform's answers are checked. The modules are then deployed. A synthetic function has only a service time, and no
-//! module.
+//! Before the load, each expression that calls one is computed in this process. The results form the oracle against
+//! which the platform's answers are checked. The modules are then deployed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Turns a plan into lanes of requests and runs the load generator.
 //!
-//! A lane is what one run of the generator sends: all open loads together, or one closed load. A share is the part of the
-//! requests that one process sends when several agents generate the load.
+//! All open loads together form one lane, and each closed load forms another. When several agents generate the load,
+//! each sends only its `Share` of the requests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,32 @@
-//! Tally's own platform as a system under test: started for each trial on this host or on a cluster, loaded over HTTP, and
-//! subjected to faults.
+//! Tally's own platform as a system under test: started for each trial on this host or on a cluster, loaded over HTTP,
+//! and subjected to faults.
 //!
-//! [`Platform`] is the target of the trial loop. The load comes from this process or from [`agents`]; both report to one recorder.
+//! [`Platform`] is the target of the trial loop. The load comes from this process or from [`agents`]; both report to
+//! one recorder. `tally-local` and `tally-platform-cluster` run the platform, and the trait `World` hides which of them
+//! does. Trials in virtual time are run by `tally-platform-commands`.
+//!
+//! # Terms
+//!
+//! The terms of `tally-core`, `tally-trial`, `tally-config`, `tally-model` and `tally-platform-history` apply.
+//!
+//! - A *response* ends one HTTP request, and may only say that the platform has accepted it under an id. The *answer*
+//!   is the result, which arrives under that id on the gateway's event stream.
+//! - The *recorder* matches requests with their answers, and writes them to the record.
+//! - A trial is *attached* if it uses the platform that `tally up` started, instead of starting one.
+//!
+//! # Example
+//!
+//! A trial on this host sends `(1+2)*4`, and kills a worker meanwhile.
+//!
+//! 1. `Platform::start` prepares the experiment's `Functions`, starts a `tally_local::Platform`, and lets
+//!    `wait_until_ready` wait for the initial sets.
+//! 2. `PlatformLoad` opens the event stream. Its `LoadDriver` sends the request when it is due.
+//! 3. The 202 goes to `Recorder::record_sent`, and the answer to `Recorder::record_delivery`, in either order. If the
+//!    stream misses the answer, a `Rereader` fetches it.
+//! 4. The fault is built from `World::capabilities`. It chooses a `Victim`, and asks the supervisor to kill it.
+//! 5. After the last request, the load waits for missing answers as long as `DrainDeadline` allows.
+//! 6. `Impact` adds to the fault's record when clients first saw a symptom, when the platform detected the fault, and
+//!    when it had recovered.
 
 pub mod agents;
 mod attached;

@@ -1,8 +1,7 @@
 //! The platform's load. It is asynchronous: a request is accepted at once, and its answer arrives on a stream.
 //!
-//! The stream can miss answers, so outstanding requests are also polled by id (reread). After the last request, the
-//! drain waits for the remaining answers, and marks the requests that are merely late so that they do not count as
-//! lost.
+//! The stream can miss answers, so outstanding requests are also reread. After the last request, the drain waits for
+//! the remaining answers, and marks the requests that are merely late so that they do not count as lost.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};

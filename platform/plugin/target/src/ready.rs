@@ -1,6 +1,4 @@
 //! Waits until a platform accepts requests and every layer has its initial sets.
-//!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks.
 
 use std::time::Duration;
 

@@ -1,8 +1,6 @@
 //! Matches requests with their answers, and writes each request to the record when it is finished.
 //!
-//! The gateway accepts a request with a 202 response that carries an id. The answer arrives under that id on a separate
-//! stream, possibly before the 202. Throughout, `n` is a request's number in the plan, and an `Operation` is its line
-//! in the record.
+//! An answer may arrive before the 202 that tells the request's id, because it comes on a separate stream.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};

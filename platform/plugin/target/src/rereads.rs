@@ -14,7 +14,6 @@ use super::recorder::Recorder;
 #[cfg(test)]
 mod tests;
 
-/// Timeout of one read.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A round ends after this many failed reads in a row.
 const MAX_CONSECUTIVE_FAILURES: u32 = 2;

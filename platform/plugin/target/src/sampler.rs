@@ -1,7 +1,4 @@
 //! Samples the platform several times a second: queues, sets, memory, and every version of every set record.
-//!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. A set's
-//! record lists its members and their public keys. Its epoch changes with its membership.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -11,7 +11,6 @@ use tally_platform_reports::{Evaluation, Venue};
 
 use super::TOPICS;
 
-/// Whether a report has the title of `venue`.
 pub(super) fn has_title_of(venue: Venue, report: &str) -> bool {
     let heading = report.lines().next().unwrap_or_default();
     heading.trim_end().ends_with(venue.title())

@@ -1,7 +1,4 @@
-//! A topic of `tally evaluate`: one comparison, such as bursts or recovery, and the experiments that it expands to.
-//!
-//! An arm is one of the configurations being compared. A pair is one trial of every arm, all with the same seed. The
-//! venue is where they run: in the simulation, as local processes, or on a cluster.
+//! A topic of `tally evaluate`, and the experiments that it expands to.
 
 use std::time::Duration;
 

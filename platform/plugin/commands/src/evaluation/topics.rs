@@ -1,8 +1,7 @@
 //! What the evaluation compares. docs/platform/evaluation.md says how the baselines were tuned.
 //!
-//! Each topic is an experiment with several arms, the configurations being compared. An arm is a label and a list of
-//! (key, value) overrides, as for `--set`. KPA is Knative's autoscaler, and `kalman` and `threshold` are the platform's
-//! own policies.
+//! Each topic is written as an experiment, and each of its arms as a label and a list of (key, value) overrides, as for
+//! `--set`. KPA is Knative's autoscaler, and `kalman` and `threshold` are the platform's own policies.
 //!
 //! Tuning covers the arms' bounds, number of pools, targets and scale-down delays, how many pods the HPA of a burst may
 //! add at once, and whether the shared Deployment of `functions` has an HPA. Its loads have about as much work as those

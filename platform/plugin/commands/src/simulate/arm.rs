@@ -1,8 +1,7 @@
 //! Runs one policy on one plan in virtual time and keeps the results in memory, for comparisons of policies.
 //!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. The policy
-//! decides how many sets each layer has. It is scored by comparing that supply with the demand: the fewest sets that
-//! would have met the latency objective.
+//! The policy decides how many sets each layer has. It is scored by comparing that supply with the demand: the fewest
+//! sets that would have met the latency objective.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

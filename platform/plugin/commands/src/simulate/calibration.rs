@@ -1,4 +1,4 @@
-//! `calibration.json` in the runs directory: the costs of this machine, and how well they predict its latencies.
+//! `calibration.json` in the runs directory, which stores the calibration.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -48,7 +48,6 @@ fn default_pod_start() -> Duration {
 }
 
 impl Facts {
-    /// A one-line summary.
     pub(crate) fn summary_line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",

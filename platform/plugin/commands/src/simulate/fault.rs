@@ -1,8 +1,6 @@
 //! Injects the faults of a plan in the simulation, and records when each was injected, took effect and ended.
 //!
-//! A fault hits the control plane, or members. A member is a worker or a replica, and a set is a worker with its
-//! replicas. A restarted or replaced process has a higher incarnation number. Times are nanoseconds since the trial
-//! began.
+//! A fault hits the control plane, or members. Times are nanoseconds since the trial began.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +18,6 @@ use super::record::TrialStart;
 /// The processes that faults hold, each by its pod and incarnation.
 pub(super) type HeldProcesses = Holds<(String, u32)>;
 
-/// The state of a fault.
 #[derive(Debug)]
 enum State {
     Waiting,
@@ -31,7 +28,6 @@ enum State {
     Done,
 }
 
-/// One fault.
 #[derive(Debug)]
 pub(super) struct Fault {
     spec: FaultSpec,

@@ -1,8 +1,7 @@
 //! Fits the simulation's costs to the latencies of local runs.
 //!
-//! The costs are the durations that the simulation assumes for an event, a commit, a network hop and a process start.
-//! The search scales one cost at a time, and keeps a change if the simulated latencies come closer to the measured
-//! ones.
+//! The search scales the cost of an event, a commit, a network hop and a process start, one at a time, and keeps a
+//! change if the simulated latencies come closer to the measured ones.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;

@@ -1,9 +1,8 @@
 //! Searches for violations by running many simulations in parallel, and prints a verdict with the command that repeats
 //! a failing seed.
 //!
-//! In a swarm, each seed draws a random platform, load and faults. Its coverage counts the seeds in which each rare
-//! event (a `Sometimes`) happened. Twins are two replicas with one identity, which act as one Byzantine replica; all
-//! their scenarios are enumerated. A trace is the hash of a simulation's events.
+//! A swarm's coverage counts the seeds in which each rare event (a `Sometimes`) happened. The scenarios of twins are
+//! all enumerated.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};

@@ -443,7 +443,6 @@ fn is_pending(request: &Request) -> bool {
     request.accepted && request.answer.is_none() && !request.is_forgotten
 }
 
-/// CPU time of this thread.
 pub(super) fn thread_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)

@@ -1,8 +1,7 @@
 //! Checks whether the certificates in an answer prove it, without computing anything again.
 //!
-//! A task is one operation of the expression, and its certificate holds the signatures of a quorum of replicas. The
-//! tasks must also link up: for `(1+2)*4`, the certified result of `1+2` must be the left operand of the certified
-//! multiplication, whose result must be the answer.
+//! Valid signatures are not enough; the tasks must also link up: for `(1+2)*4`, the certified result of `1+2` must be
+//! the left operand of the certified multiplication, whose result must be the answer.
 
 use std::collections::BTreeMap;
 

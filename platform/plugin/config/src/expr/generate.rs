@@ -1,7 +1,6 @@
 //! Generates the texts of expressions from a shape and a random stream.
 //!
-//! The shape is a single operation, a tree, a chain, a mix or a list. Values are tracked modulo a prime (`Residue`),
-//! only to avoid generating a division by zero.
+//! Values are tracked modulo a prime (`Residue`), only to avoid generating a division by zero.
 
 use tally_model::{Operation, Outcome};
 use tally_workloads::Stream;

@@ -14,7 +14,6 @@ use super::shape::{
     FixedExpression, MAX_CHAIN, MAX_DEPTH, MAX_FANOUT, MAX_OPERANDS, MixedPart, Shape, Terms,
 };
 
-/// The longest list.
 const MAX_LISTED_EXPRESSIONS: usize = 10_000;
 /// The largest weight of an operation or of a part.
 const MAX_WEIGHT: i64 = 1_000_000;

@@ -45,7 +45,6 @@ impl OperationWeights {
         Self(weights)
     }
 
-    /// The weight of an operation.
     pub(crate) const fn weight_of(&self, operation: Operation) -> u32 {
         self.0[operation.index()]
     }

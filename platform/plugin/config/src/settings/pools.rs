@@ -1,7 +1,7 @@
 //! `pools` and `slots`: their defaults, and the settings that do not go with them.
 //!
-//! `pools` says whether there is a pool of workers (a layer) for each operation, one for each function, or a single
-//! shared pool. `slots` is the number of tasks that a worker serves at once.
+//! `pools` says whether there is a layer for each operation, one for each function, or a single shared pool. `slots` is
+//! the number of tasks that a worker serves at once.
 
 use tally_config::{Diagnostics, Reader};
 use tally_model::{Layer, PlatformConfig, Pools, WorkKind};

@@ -1,7 +1,6 @@
-//! Audits an answer: every certificate is valid, the tasks belong to the expression, and together they give the answer.
+//! Audits an answer.
 //!
-//! The platform splits an expression into tasks, one for each operation. A task's certificate holds the signed votes of
-//! the replicas that agreed on its result. The expected tasks come from the checker's reference evaluation.
+//! The expected tasks come from the checker's reference evaluation.
 
 use std::collections::BTreeMap;
 
@@ -195,7 +194,6 @@ impl<'a> Auditor<'a> {
         }
     }
 
-    /// Verifies the task's certificate.
     fn verify_certificate(&mut self, task: &CertifiedTask) {
         let index = task.job.task.index;
         let Some(text) = &task.certificate else {

@@ -87,7 +87,6 @@ impl Entry {
         }
     }
 
-    /// Its id.
     pub(crate) fn id(&self) -> Option<RequestId> {
         self.id_bytes.map(Id::request_id)
     }

@@ -1,7 +1,7 @@
 //! Problems that show only when lines are compared: repeated ids, second outcomes, later reads that disagree.
 //!
-//! An `Entry` summarizes a request's line in the history, and `n` is the request's number in the plan. `stored_at` is the
-//! time at which the platform stored an outcome, so two different times mean that it stored two.
+//! An `Entry` summarizes a request's line in the history. `stored_at` is the time at which the platform stored an
+//! outcome, so two different times mean that it stored two.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Answers under ids that no request of the trial is known to have.
+//! Judges stray answers.
 //!
 //! A request whose response was lost may have been accepted under an id that the client never saw, so an answer that fits
 //! it is not unexpected. Any other one belongs to a request that was refused or never sent.

@@ -1,7 +1,7 @@
 //! Computes how much capacity a load needed over time, and how often the latency objective was missed.
 //!
-//! Capacity is counted in sets: a set is a worker with its replicas, and serves one task in each slot. Time is
-//! divided into windows of equal length. All times are nanoseconds.
+//! Capacity is counted in sets, each of which serves one task in each slot. Time is divided into windows of equal
+//! length. All times are nanoseconds.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,6 +1,4 @@
 //! Scores a scaling policy on one layer: missed latency objectives, cost, and how closely supply followed demand.
-//!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks.
 
 use serde::Serialize;
 

@@ -71,7 +71,6 @@ impl Number {
         }
     }
 
-    /// `-self`.
     pub(super) fn negated(&self) -> Self {
         match self {
             // The negation of `i64::MIN` does not fit into a machine word.

@@ -1,7 +1,7 @@
 //! How long the tasks of a request waited and worked.
 //!
-//! A task is one operation of the request's expression. In `(1+2)*(3+4)` the additions can run in parallel and the
-//! multiplication needs both, so each addition forms a chain with it.
+//! In `(1+2)*(3+4)` the additions can run in parallel and the multiplication needs both, so each addition forms a chain
+//! with it.
 
 use super::dependencies::operands;
 use super::skim::{Head, TaskTimes};

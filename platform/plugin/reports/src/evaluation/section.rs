@@ -1,7 +1,4 @@
 //! One topic of an evaluation: its text, its charts and the figures of its trials.
-//!
-//! The evaluation compares Tally's platform with Kubernetes, topic by topic (bursts, recovery). An arm is one of the
-//! configurations that are compared; the first arm is the baseline.
 
 use tally_reports::chart::{Chart, latency_against_cost};
 use tally_reports::{

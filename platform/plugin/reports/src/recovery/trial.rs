@@ -1,7 +1,4 @@
 //! What clients saw in each window of one trial, and when the victims were replaced.
-//!
-//! The first window is the control, which has no fault; each later window has one fault. A victim is the process
-//! that the fault hit.
 
 use tally_history::{FaultRecord, RunReader, Window};
 use tally_model::Protocol;

@@ -1,4 +1,4 @@
-//! Sets up the Kubernetes objects for one arm of a comparison, that is, for one of the configurations being compared.
+//! Sets up the Kubernetes objects for one arm of a comparison.
 //!
 //! Arms differ in what creates and scales the worker pods: the platform itself, or Deployments with or without an
 //! autoscaler. The manifests for each are an overlay in deploy/.

@@ -1,7 +1,4 @@
-//! Starts the platform on a cluster.
-//!
-//! Its roles (gateway, scheduler and so on) run as pods. A set is a worker with its replicas, if it has any; a layer is
-//! a pool of sets with its queue of tasks.
+//! Starts the platform on a cluster, where its roles run as pods.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;

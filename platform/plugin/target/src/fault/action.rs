@@ -1,5 +1,5 @@
-//! Translates a fault of an experiment into an action on the platform's members (workers and replicas): a signal, or
-//! interference with their messages.
+//! Translates a fault of an experiment into an action on the platform's members: a signal, or interference with their
+//! messages.
 //!
 //! Local processes, pods and the simulation share this translation, so a fault means the same for all three.
 

@@ -1,8 +1,7 @@
 //! Faults on Kubernetes: kill a container, delete a pod, kill a node. Effects are confirmed by a watch on the API
 //! server.
 //!
-//! The victims are pods of the control plane, or of members. A member is a worker or a replica, and a set is a worker
-//! with its replicas.
+//! The victims are pods of the control plane, or of members.
 
 mod corrupt;
 mod etcd;
@@ -37,7 +36,6 @@ pub(crate) use timers::Timers;
 const EFFECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// Timeout for recovery, from the end of the fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
-/// The roles of the control plane.
 const CONTROL_PLANE_ROLES: [&str; 5] = ["gateway", "scheduler", "fleet", "admin", "autoscaler"];
 
 /// What is done to the victims' pods.

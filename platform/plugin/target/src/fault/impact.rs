@@ -1,10 +1,8 @@
 //! Adds three times to the record of each fault: when clients first saw a symptom, when the platform detected the
-//! fault, and when it had recovered. They are derived from the clients' requests and the platform's event log (its
-//! observations).
+//! fault, and when it had recovered. They are derived from the clients' requests and the platform's observations.
 //!
-//! A set is a worker with its replicas, if it has any; a layer is a pool of sets with its queue of tasks. A record's
-//! `effective` and `healed` are already filled in: they say when the injector confirmed the fault's effect and its end.
-//! Times are nanoseconds since the trial began.
+//! A record's `effective` and `healed` are already filled in: they say when the injector confirmed the fault's effect
+//! and its end. Times are nanoseconds since the trial began.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

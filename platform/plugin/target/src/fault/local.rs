@@ -17,7 +17,6 @@ use super::member::Members;
 use super::pause::{self, Woken};
 use super::victims::{Selection, Victim, current_sets, poll_replacement};
 
-/// Timeout for observing the effect.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for recovery, from the end of the fault.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);

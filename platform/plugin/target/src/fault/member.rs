@@ -1,5 +1,5 @@
-//! Faults in the messages of members (workers and replicas): network faults, and Byzantine behaviour, which the code calls
-//! lying. The members inject and end these faults themselves, and count the affected messages.
+//! Faults in the messages of members: network faults, and Byzantine behaviour, which the code calls lying. The members
+//! inject and end these faults themselves, and count the affected messages.
 //!
 //! A member's count is lost with its process, and the platform can replace a Byzantine member within a millisecond of its
 //! first faulty message. Then the proof is the worker's accusation, which the platform recorded.

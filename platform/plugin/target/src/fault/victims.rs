@@ -1,7 +1,6 @@
 //! Chooses victims among the platform's members, and finds their replacements.
 //!
-//! A member is a worker or a replica, and a set is a worker with its replicas. A layer is a pool of sets, such as
-//! `add`. A replacement takes over the member's position, such as `add-1/replica-2`, with a higher incarnation number.
+//! A replacement takes over the member's position, such as `add-1/replica-2`, with a higher incarnation number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -229,7 +228,6 @@ fn is_aimed_at(layer: Layer, wanted: Layer) -> bool {
     }
 }
 
-/// The highest number of a set in `layer`.
 fn highest_set_number(layer: Layer, sets: &[SetRecord]) -> u32 {
     let in_layer = sets.iter().filter(|set| set.id.layer == layer);
     in_layer.map(|set| set.id.number).max().unwrap_or(0)

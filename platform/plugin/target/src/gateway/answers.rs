@@ -62,7 +62,6 @@ struct Shared {
     socket: Mutex<Option<TcpStream>>,
 }
 
-/// The listening side.
 struct Listener {
     target: SocketAddr,
     tag: String,

@@ -1,7 +1,7 @@
 //! Groups the lines of `hpa.jsonl` by autoscaler and finds its reconciles.
 //!
-//! A reconcile, one pass of an autoscaler's control loop, is not recorded directly. It is inferred from a request
-//! for the metric, or from a status that says that the metric could not be read.
+//! A reconcile is not recorded directly. It is inferred from a request for the metric, or from a status that says that
+//! the metric could not be read.
 
 use serde_json::Value;
 use tally_history::HpaCondition;
