@@ -1,8 +1,7 @@
-//! The harness's connection to a Kubernetes cluster that runs the platform. All calls block. "Operator" means whoever
-//! administers the cluster, not a Kubernetes controller.
+//! The operator of a Kubernetes cluster that runs the platform. All calls block.
 //!
 //! A background thread watches the platform's pods and follows their logs. Queries are answered from what it has
-//! collected, so the *observations* (events that a pod logs as JSON) outlive their pod.
+//! collected, so the observations that a pod logs as JSON outlive it.
 
 mod live;
 mod logs;

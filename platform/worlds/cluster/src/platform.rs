@@ -1,6 +1,4 @@
 //! Starts and stops the platform on a Kubernetes cluster to which the manifests in deploy/ were applied.
-//!
-//! *Roles* are the Deployments of the control plane. *Members* are the pods of workers and replicas.
 
 mod deployments;
 

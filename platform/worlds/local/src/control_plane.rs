@@ -29,7 +29,6 @@ use crate::config::{ControlPlaneConfig, PodConfig, cluster_bytes};
 use crate::disk_and_clock::{FaultNotice, FaultyDisk};
 use crate::private::CONTROL_PLANE_LOG;
 
-/// Capacity of the stream event channel.
 const STREAM_EVENT_CAPACITY: usize = 16_384;
 /// Capacity of the channel for TriggerParsing calls.
 const TRIGGER_CAPACITY: usize = 64;

@@ -1,8 +1,4 @@
-//! A blocking client for the supervisor, the process that runs a local platform: injects faults, reads the status and
-//! shuts it down.
-//!
-//! A *pod* is a child process of the supervisor. A *harm* is a fault that a worker or replica applies to its own
-//! messages.
+//! A blocking client for the supervisor: injects faults, reads the status and shuts it down.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +13,6 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::DiskOrClockFault;
 
-/// The timeout of each call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a call to the supervisor failed.

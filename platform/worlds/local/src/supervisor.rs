@@ -1,6 +1,4 @@
 //! The supervisor: starts, signals and reaps processes, restarts the control plane, injects faults that heal themselves.
-//!
-//! It is not part of the platform under test. It runs the role that kubelet and operator have on a cluster.
 
 mod calls;
 mod control_plane;

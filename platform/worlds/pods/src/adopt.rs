@@ -1,8 +1,8 @@
 //! Registers worker pods that a Kubernetes Deployment creates, so that the scheduler can send them tasks.
 //!
-//! For comparisons with Kubernetes' autoscalers (`TALLY_SETS=adopt`), this replaces the fleet, the role that normally
-//! creates pods. The scheduler knows workers by their *set records*, under `sets/` in the metadata store; here each
-//! pod is a set of its own. After every pod event, the stored records are brought in line with the pods.
+//! For comparisons with Kubernetes' autoscalers (`TALLY_SETS=adopt`), this replaces the fleet, which normally creates
+//! the pods. The scheduler knows workers by their set records, under `sets/` in the metadata store; here each pod is a
+//! set of its own. After every pod event, the stored records are brought in line with the pods.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -28,7 +28,6 @@ use crate::role::Role;
 use crate::serving::{Ready, bind, router_with_health, serve_grpc};
 use crate::{adopt, hints, metrics, standby};
 
-/// Capacity of the stream event channel.
 const STREAM_EVENT_CAPACITY: usize = 16_384;
 /// Capacity of the channel for TriggerParsing calls.
 const TRIGGER_CAPACITY: usize = 64;

@@ -6,8 +6,6 @@
 //! | `lost/<node>` | scheduler | admin, which deletes it | a stream to the node broke |
 //!
 //! The layers are written until the store has their newest state. A broken stream that goes unreported is found by probes.
-//!
-//! A *layer* is a pool of workers, and its *depth* is the number of its tasks that wait or are in flight.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,25 @@
-//! `tally serve ROLE` in a pod.
+//! `tally serve ROLE` in a pod. `tally-platform-cluster` deploys these pods and watches them from outside.
 //!
-//! The roles run as in the local world ([`tally_process`]); only queues, store and cluster differ, and hints between roles
-//! go through the metadata store (`hints`). A pod gets all settings from its environment and one mounted file (`Config`);
-//! see deploy/.
+//! The roles run as in the local world ([`tally_process`]); only queues, store and cluster differ, and hints between
+//! roles go through the metadata store (`hints`). A pod gets all settings from its environment and one mounted file
+//! (`Config`); see deploy/.
+//!
+//! # Terms
+//!
+//! The terms of `tally-model`, `tally-roles` and `tally-process` apply.
+//!
+//! - On a highly available platform, only one pod of the scheduler, fleet, admin or autoscaler is *active*: it holds
+//!   the role's lease in etcd. The others are *standbys*.
+//! - A *term* is a number that grows with each new active pod of a role. By it, etcd and the members refuse a
+//!   predecessor that wakes late.
+//!
+//! # Example
+//!
+//! The scheduler's pod calls `serve` with `Role::Scheduler`. `Config::from_env` reads its settings, and `control::run`
+//! serves the kubelet's probes and connects the `Stores`: queues on SQS, metadata on etcd. If the role has standbys,
+//! the pod waits in `standby::until_active`. Then it builds a `RoleContext`, and calls
+//! `tally_process::scheduler::start` with the hints of `hints::start_publisher`. It runs until SIGTERM, or until it
+//! loses its lease.
 
 mod adopt;
 mod config;

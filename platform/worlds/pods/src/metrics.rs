@@ -8,8 +8,6 @@
 //!
 //! The API server finds it by an APIService (deploy/base/hpa/queue) and proxies to it; the types are those of
 //! k8s.io/metrics/pkg/apis/external_metrics/v1beta1.
-//!
-//! A *layer* is a pool of workers with the tasks that wait for them.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};

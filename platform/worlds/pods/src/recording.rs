@@ -1,6 +1,6 @@
-//! A metadata store that keeps every version of every *set record*: the members of a replica group, with their keys.
+//! A metadata store that keeps every version of every set record.
 //!
-//! A signed result can be verified only with the version (*epoch*) under which it was signed, and a watch may skip
+//! A certificate can be verified only with the record of the epoch in which it was signed, and a watch may skip
 //! versions. So each version is first copied into a ring buffer under `history/`, where it survives any crash.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,7 +24,6 @@ pub(crate) struct Recording<M> {
 }
 
 impl<M: MetadataStore> Recording<M> {
-    /// Wraps `store`.
     pub(crate) const fn new(store: M) -> Self {
         Self {
             store,

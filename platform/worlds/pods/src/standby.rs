@@ -1,7 +1,7 @@
 //! Lets one pod of a role be active while the others stand by.
 //!
 //! The active pod holds the key `active/<role>` under an etcd lease. The key's value is its gRPC address, and the key's
-//! revision its *term*, by which etcd and the members refuse a predecessor that wakes late.
+//! revision its term.
 //!
 //! A standby that wins the key starts as after a crash, and a pod that loses it exits. On SIGTERM a pod releases its
 //! lease at once. A standby counts as ready, and relays gRPC connections to the active pod. Kubernetes cannot check a

@@ -1,5 +1,4 @@
-//! Runs the admin: the role that probes workers and replicas through the gRPC health service, and reports their
-//! faults.
+//! Runs the admin, which probes workers and replicas through the gRPC health service, and reports their faults.
 
 use tally_grpc::{Health, Probe};
 use tally_roles::admin::{Admin, Command, Event};

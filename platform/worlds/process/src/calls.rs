@@ -1,5 +1,5 @@
-//! Runs *calls* (invocations of users' WebAssembly functions) on a worker or a replica. They run outside its state
-//! machine, which must go on answering probes and votes.
+//! Runs calls on a worker or a replica. They run outside its state machine, which must go on answering probes and
+//! votes.
 //!
 //! A worker announces a call to its replicas when it starts, and proposes it for a vote when it has finished. So all
 //! of them run the call at the same time, and the protocol's timeouts need to cover only the difference in speed. A

@@ -1,5 +1,5 @@
-//! What every *role* of the control plane (gateway, scheduler and so on) needs to run: configuration, clock,
-//! shutdown, and the *ports*, which are its interfaces to queues, metadata store and cluster.
+//! What every role of the control plane needs to run: configuration, clock, shutdown, and the ports to queues, metadata
+//! store and cluster.
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! How many tasks wait or are in flight (the *depth*) in each pool of workers (*layer*), as the scheduler last
-//! reported.
+//! The depth of each layer, as the scheduler last reported.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -1,4 +1,4 @@
-//! Runs the fleet, also called the cluster service: the role that starts, replaces and drains workers and replicas.
+//! Runs the fleet, also called the cluster service.
 
 use std::time::Duration;
 

@@ -1,6 +1,4 @@
 //! Decides when a call runs on a member: few run at a time, and slow ones do not hold up brief ones.
-//!
-//! A *guest* is a running instance of a user's WebAssembly module.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
-//! Keeps the versions of every *set record*: the members of a replica group, with their keys.
+//! Keeps the versions of every set record.
 //!
-//! A signed result (a *certificate*) can be verified only with the version (*epoch*) under which it was signed,
-//! possibly after a restart. So the history is kept in a file, unless the metadata store keeps it.
+//! A certificate can be verified only with the record of the epoch in which it was signed, possibly after a restart. So
+//! the history is kept in a file, unless the metadata store keeps it.
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};

@@ -1,6 +1,4 @@
-//! Forwards an experiment's Byzantine faults to a replica, and stores the replica's reports about them.
-//!
-//! Such a fault is called a *lie* in the replica, and a *harm* in the gRPC API.
+//! Forwards an experiment's lies to a replica, and stores the replica's reports about them.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,8 +1,7 @@
-//! Runs a *node* (a worker or a replica) as a process: drives its state machine, connects that to the gRPC streams of
-//! its peers, and serves health checks.
+//! Runs a member as a process: drives its state machine, connects that to the gRPC streams of its peers, and serves
+//! health checks.
 //!
-//! Experiments can make a node misbehave: a *corrupt* node computes wrong results, and a *lie* is a Byzantine fault
-//! of a replica.
+//! Experiments can make a member misbehave: a *corrupt* one computes wrong results, and a replica can lie.
 
 use std::pin::Pin;
 use std::sync::Arc;

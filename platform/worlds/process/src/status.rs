@@ -1,6 +1,4 @@
 //! The data of the status page: updated by the watch on sets and by reading queue depths when somebody asks.
-//!
-//! A *set* is a worker with its replicas, and a *layer* is a pool of sets with their tasks.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;

@@ -1,7 +1,5 @@
 //! Simulated clients. They send each request when it is due, and retry it with the same idempotency key if the
 //! connection fails. `responses.rs` handles what comes back.
-//!
-//! A *call* is one HTTP exchange with the gateway, so a request may take several. `n` is the number of a request.
 
 use std::time::Duration;
 

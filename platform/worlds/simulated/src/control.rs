@@ -1,5 +1,5 @@
-//! The simulated control plane: one process with the state machines of gateway, scheduler, fleet, admin and
-//! autoscaler. Each of these *roles* takes events and returns commands, which the simulation carries out.
+//! The simulated control plane: one process with the state machines of gateway, scheduler, fleet, admin and autoscaler.
+//! Each of these roles takes events and returns commands, which the simulation carries out.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,6 @@ use tally_substrate::{PodIndex, WatchId};
 
 use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 
-/// A command of any role.
 #[derive(Debug)]
 pub(crate) enum RoleCommand {
     Port(PortCommand),

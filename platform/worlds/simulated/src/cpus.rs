@@ -17,7 +17,6 @@ const NORMAL_THREAD_WEIGHT: u128 = 10;
 const NORMAL: usize = 0;
 const LIGHT: usize = 1;
 
-/// The job queue of a thread.
 #[derive(Debug)]
 struct JobQueue<J> {
     /// The end of the first job, as a value of [`Cpus::virtual_time`].

@@ -1,4 +1,4 @@
-//! A snapshot of a *layer*: a pool of worker sets, with the tasks that wait for them.
+//! A snapshot of a layer.
 
 use tally_model::Layer;
 

@@ -1,8 +1,5 @@
 //! Byzantine members. `tally_roles::lies` decides what they send, as it does for real processes. The caller must ensure
 //! that at most f members of a set are faulty.
-//!
-//! A *lie* is one kind of misbehaviour, such as a wrong result or a forged signature. A *set* is a worker with its
-//! replicas, and f is the number of faulty replicas that it tolerates.
 
 use tally_model::{NodeId, Operation};
 use tally_roles::lies::{Count, Liar, Lie, Peers, SentPacket};

@@ -12,7 +12,6 @@ use tally_roles::worker::WorkerRole;
 
 use crate::world_event::WorldEvent;
 
-/// A command of a pod.
 #[derive(Debug)]
 pub(crate) enum PodCommand {
     Send(NodeId, Packet),
@@ -32,14 +31,12 @@ impl From<MemberCommand> for PodCommand {
     }
 }
 
-/// The state machine in a pod.
 #[derive(Debug)]
 pub(crate) enum PodMachine {
     Worker(Box<WorkerRole>),
     Replica(Box<ReplicaRole>),
 }
 
-/// An event for a pod.
 #[derive(Debug)]
 pub(crate) enum PodEvent {
     Packet(NodeId, Packet),

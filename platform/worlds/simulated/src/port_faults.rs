@@ -1,7 +1,5 @@
 //! Faults for randomised testing: queues that deliver twice, late or not at all, calls that fail, links that hold
 //! messages back, and clocks that jump.
-//!
-//! A *port* is the control plane's interface to an external service: the queues, the store or the cluster.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Simulates the *ports*: the control plane's interfaces to queues, store and cluster. Decides when each command
-//! takes effect, applies it, and sends the response to the role that issued it.
+//! Simulates the control plane's ports to queues, store and cluster. Decides when each command takes effect, applies
+//! it, and sends the response to the role that issued it.
 
 use tally_model::{PodPhase, Precondition, Put, QueueName, SetRecord};
 use tally_roles::fleet;

@@ -1,7 +1,4 @@
 //! What clients receive: responses, streamed answers, and answers that they poll for after a loss.
-//!
-//! A *response* ends one HTTP call, and may only say that the request is accepted. An *answer* is the request's final
-//! result. A *sighting* is a later look at an answer, which must not have changed. `n` is the number of a request.
 
 use std::sync::Arc;
 

@@ -1,8 +1,7 @@
 //! Many small worlds, each with another mix of everything that can go wrong (swarm testing: Groce et al., ISSTA 2012; the ranges
 //! are those of TigerBeetle's VOPR).
 //!
-//! A seed determines a platform, a load and a schedule of faults. In the safety phase the faults happen; then all end, and
-//! the platform has to answer every accepted request. All messages are checked against the invariants.
+//! All messages are checked against the invariants.
 
 mod case;
 mod draw;

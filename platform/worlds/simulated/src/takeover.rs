@@ -1,7 +1,7 @@
 //! A standby takes over from a control plane that has lost its lease, and that goes on as if it had not.
 //!
-//! The *deposed* control plane runs the same state machines as its successor, on the same queues, store and pods. Only the
-//! store and the members can fence it. Gateways hold no lease, so meanwhile two of them serve the clients.
+//! The deposed control plane runs the same state machines as its successor, on the same queues, store and pods. Only
+//! the store and the members can fence it. Gateways hold no lease, so meanwhile two of them serve the clients.
 //!
 //! A real process exits as soon as it notices. This one never notices, and runs until it is stopped.
 

@@ -26,7 +26,7 @@ impl Trace {
         }
     }
 
-    /// Mixes in one word (multiply and rotate, as in FxHash, in two lanes); not secure against deliberate collisions.
+    /// Mixes in one word (multiply and rotate, as in FxHash, in two halves); not secure against deliberate collisions.
     pub(crate) fn mix(&mut self, word: u64) {
         let [a, b] = &mut self.lanes;
         *a = (a.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
@@ -42,7 +42,6 @@ impl Trace {
         self.mix(bytes.len() as u64);
     }
 
-    /// Records an event.
     pub(crate) fn record_event(&mut self, now: Instant, event: &WorldEvent) {
         self.mix(now.as_nanos());
         self.mix(event_code(event));
@@ -61,7 +60,6 @@ impl Trace {
         }
     }
 
-    /// Records an observation.
     pub(crate) fn record_observation(&mut self, observation: &Observation) {
         self.mix(observation.at.as_nanos());
         self.mix(observation.step as u64);

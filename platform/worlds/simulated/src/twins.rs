@@ -1,5 +1,4 @@
-//! Exhaustive tests of PBFT by the Twins method (Bano et al., OPODIS 2021). Of four replicas, replica 0 runs as two
-//! correct state machines with one identity. Together they act like a Byzantine replica that contradicts itself.
+//! Exhaustive tests of PBFT by the Twins method (Bano et al., OPODIS 2021). Of four replicas, replica 0 runs as twins.
 //!
 //! A *scenario* is a sequence of rounds. In each round, the five machines are partitioned into at most two groups (16
 //! ways), a request is submitted, and 0 to 3 timeouts pass. The timeouts stand in for the paper's choice of a leader,
@@ -104,7 +103,6 @@ const SET: SetId = SetId {
     number: 1,
 };
 
-/// The node id of a machine.
 const fn node_of(machine: usize) -> NodeId {
     let index = if machine == TWIN { 0 } else { machine };
     NodeId::Replica(SET, index as u8)

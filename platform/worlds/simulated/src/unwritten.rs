@@ -112,7 +112,6 @@ impl World {
         }
     }
 
-    /// A send is durable.
     pub(crate) fn on_send_durable(&mut self, serial: u64) {
         let Some(send) = self.pending_writes.sends.remove(&serial) else {
             return;

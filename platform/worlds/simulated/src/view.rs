@@ -1,6 +1,4 @@
 //! What a caller can read from a simulated world: its time, sets, requests, violations and resource usage.
-//!
-//! A *set* is a worker with its replicas, and a *layer* is a pool of sets with their tasks.
 
 use tally_model::{Instant, Observation, PlatformConfig, SetId, SetRecord, SetState};
 

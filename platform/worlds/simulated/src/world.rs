@@ -111,7 +111,7 @@ pub struct World {
     pub(crate) network_faults: BTreeMap<PodIndex, NodeNetworkFaults>,
     /// Every pod that ever existed, by [`PodIndex`].
     pub(crate) pods: Vec<PodState>,
-    /// The position of each set (a worker with its replicas) in `set_pods`.
+    /// The position of each set in `set_pods`.
     pub(crate) set_index: BTreeMap<SetId, usize>,
     pub(crate) set_pods: Vec<SetPods>,
     /// The current record of each set.

@@ -1,5 +1,4 @@
-//! Records the decisions of *live* autoscalers (real Kubernetes HPAs, as opposed to the platform's own policies) and
-//! the sizes of the Deployments that they scale. Each scales one *layer*: a pool of workers.
+//! Records the decisions of live autoscalers and the sizes of the Deployments that they scale. Each scales one layer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

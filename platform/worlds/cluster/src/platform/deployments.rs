@@ -1,6 +1,6 @@
 //! Workers that Kubernetes creates: Deployments, and the live autoscalers that scale them.
 //!
-//! Each *layer* (pool of workers) has one Deployment. A *live* autoscaler is a real Kubernetes HPA.
+//! Each layer has one Deployment.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! The supervisor's gRPC service: injects faults into the platform's processes (*pods*), reports their state, and
-//! shuts down.
+//! The supervisor's gRPC service: injects faults into pods, reports their state, and shuts down.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +27,6 @@ const CONTROL_PLANE_POD: &str = "control-plane";
 /// How often a process is checked for its reaction to a signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// The supervisor's gRPC service.
 #[derive(Debug)]
 pub(super) struct SupervisorService {
     processes: Processes,

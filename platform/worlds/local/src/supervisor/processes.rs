@@ -1,4 +1,4 @@
-//! Implements [`Cluster`] on one host: each *pod* (a worker or a replica) is a child process of the supervisor.
+//! Implements [`Cluster`] on one host: it starts each worker or replica as a pod.
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -1,7 +1,4 @@
 //! In PBFT, the replicas never agree on two different batches of requests for one sequence number.
-//!
-//! A *set* is a worker with its replicas, and an *epoch* is the period between two changes of its members. A *view*
-//! is the period with one leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

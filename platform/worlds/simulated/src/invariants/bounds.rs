@@ -1,6 +1,6 @@
 //! Limits hold: never more sets than configured, never more tasks at a worker than allowed.
 //!
-//! A *set* is a worker with its replicas. The limit on sets applies to each *layer* (pool of sets) separately.
+//! The limit on sets applies to each layer separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,4 @@
 //! Every certificate of an answer can be verified with the sets' records alone, and none mixes epochs.
-//!
-//! A *certificate* holds the replicas' signed votes for the outcome of a task. A *set* is a worker with its replicas,
-//! and an *epoch* is the period between two changes of its members.
 
 use std::sync::Arc;
 

@@ -1,7 +1,4 @@
 //! Epochs of a set increase and have one membership each. Set numbers and incarnations are never reused.
-//!
-//! A *set* is a worker with its replicas, and an *epoch* is the period between two changes of its members. An
-//! *incarnation* is a number that distinguishes a member from its predecessors.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! In PBFT, a batch that may have been committed under one leader (in one *view*) is not replaced under a later
-//! leader.
+//! In PBFT, a batch that may have been committed in one view is not replaced in a later one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

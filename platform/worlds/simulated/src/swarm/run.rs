@@ -1,7 +1,7 @@
 //! Runs one seed and checks the result.
 //!
-//! In the *safety phase*, requests are sent while faults are injected. In the *liveness phase* the faults have ended,
-//! and every accepted request must be answered, within the bound of `progress.rs`.
+//! Requests are sent in the safety phase. In the liveness phase the accepted ones must be answered within the bound of
+//! `progress.rs`.
 
 use std::time::Duration;
 
