@@ -1,7 +1,4 @@
 //! `[compare]`: the arms of a comparison, what each one changes, and the order of their trials.
-//!
-//! An arm is one variant of the experiment, such as the old or the new version of a service. The first arm is the
-//! baseline. A gate is a difference from the baseline that fails the comparison: `p99 > +10%`.
 
 use serde::{Deserialize, Serialize};
 use tally_history::Gate;

@@ -1,4 +1,4 @@
-//! Expectations: conditions on the metrics of a trial.
+//! The conditions of expectations: their parts, and how they are parsed and evaluated.
 
 mod evaluate;
 mod interval;

@@ -1,4 +1,4 @@
-//! An experiment: everything that a file says, parsed and validated.
+//! An experiment, with its target, its phases and its safety limits.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The faults of an experiment, and when each of them occurs.
 //!
 //! A fault occurs once, or repeats with `every`. Faults that name the same `schedule` share one series of time slots,
-//! and each slot goes to one of them at random. A victim is a process or node that a fault is injected into.
+//! and each slot goes to one of them at random.
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! How a kind of fault declares its names and keys. This crate knows no kind itself: a [`Format`](crate::Format) lists them.
 //!
-//! A family is one Rust type that implements one or more values of `kind` in `[[fault]]`. It parses the keys of those
-//! kinds, and is also the action that a run carries out.
+//! A family parses the keys of its kinds in `[[fault]]`, and is also the action that a run carries out.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;

@@ -1,7 +1,4 @@
 //! What each kind of target declares about faults: its capabilities, and how a fault selects its victims.
-//!
-//! The target is the system under test. A capability is a class of faults that it supports, such as disk faults.
-//! Victims are the programs, nodes or pods that a fault is injected into.
 
 use std::time::Duration;
 

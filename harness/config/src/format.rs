@@ -1,7 +1,7 @@
 //! The extension points of the experiment file format.
 //!
 //! Other crates register kinds of fault, protocols and at most one plug-in in a [`Format`], which the parser is then
-//! given. A plug-in supplies a built-in system to test in place of a user's service.
+//! given.
 
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,6 @@ pub struct Format {
     pub(crate) environment: Option<Environment>,
     /// The reader of Compose files, and the directory that their paths are relative to.
     pub(crate) compose: Option<(ComposeReader, PathBuf)>,
-    /// The kinds of fault.
     pub(crate) faults: Vec<FaultEntry>,
 }
 

@@ -1,4 +1,4 @@
-//! A gate: a difference from the baseline that fails a comparison, such as `p99 > +10%`.
+//! Parses the gate of a comparison, such as `p99 > +10%`.
 
 use tally_condition::Quantity;
 use tally_history::{Function, Gate, Metric};

@@ -1,7 +1,46 @@
 //! Turns an experiment file (TOML) into a plan: a timeline of requests and faults, each with its due time.
 //!
 //! `parse` reads a file and reports every problem at once, with its place and remedy. `Plan::expand` decides what a run
-//! does and when. Both are pure: the same text gives the same plan everywhere.
+//! does and when. Both are pure: the same text gives the same plan everywhere. The crates above this one carry the plan
+//! out.
+//!
+//! # Terms
+//!
+//! The terms of `tally-core`, `tally-history` and `tally-request` apply, and `tally-reports` defines arm, baseline and
+//! gate.
+//!
+//! - An *experiment* is everything that a file says, parsed and validated.
+//! - A *service* is a user's own target, which `[target]` describes. A *plug-in* supplies a built-in system to test in
+//!   its place.
+//! - The *format* lists what a build of Tally understands: its kinds of fault, its protocols and its plug-in.
+//! - A *family* is one Rust type that implements one or more kinds of fault, with one parser and one set of keys.
+//! - An *override* is a key and a value, as given to `--set`, that changes the file before it is validated.
+//! - An *expectation* is a condition on the metrics of a trial, such as `p99(latency) < 300ms`.
+//!
+//! # Example
+//!
+//! ```toml
+//! version = 1
+//! name = "orders"
+//! phases = { warmup = "1s", measure = "10s", drain = "10s" }
+//!
+//! [target]
+//! url = "http://localhost:8080"
+//!
+//! [[load]]
+//! name = "list"
+//! pattern = "constant"
+//! rate = "20/s"
+//! request = "GET /orders"
+//! ```
+//!
+//! `parse` takes this text and a `Format`, and makes a tree in which every value is a `Node` that knows its place. Each
+//! table is read into a struct that `keys!` declares, and then the values are checked against each other. The result is
+//! an `Experiment` with a `Service` and one `Load`. Had the file said `rtae`, the result would be a list of
+//! diagnostics, with one that points at this word.
+//!
+//! `Plan::expand` then gives a `Plan` whose `Schedule` has 220 requests, 20 for each second of warm-up and measurement.
+//! They are numbered in the order in which they are due, and `Plan::fingerprint` is a hash of that load.
 
 mod code;
 mod compare;

@@ -168,12 +168,10 @@ impl Schedule {
         (0..self.rows.len() as u64).filter_map(|n| self.get(n))
     }
 
-    /// Makes room for `more` requests.
     pub(crate) fn reserve(&mut self, more: usize) {
         self.rows.reserve(more);
     }
 
-    /// Appends a request.
     pub(crate) fn push(&mut self, load: u32, due: u64, payload: Payload) {
         let Payload { text, expected, seed } = payload;
         let start = self.payloads.len() as u64;

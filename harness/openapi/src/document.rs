@@ -13,7 +13,6 @@ use crate::words::quoted;
 
 /// The most bytes of a description, with all its files.
 pub const MAX_BYTES: usize = 64 << 20;
-/// The most files of a description.
 const MAX_FILES: usize = 5_000;
 /// The most nodes of a YAML file, with its aliases expanded.
 const MAX_YAML_NODES: usize = 8_000_000;

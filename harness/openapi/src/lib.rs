@@ -1,12 +1,28 @@
-//! Turns an OpenAPI or Swagger description into an experiment.
+//! Turns an OpenAPI or Swagger description into an experiment, for `tally import`. This crate does no IO.
 //!
-//! A *resource* is a kind of item that one operation creates and another reads, such as `POST /orders` and
-//! `GET /orders/{id}`. Each becomes a load, whose iteration creates the item's parents and the item, reads it, updates it
-//! and sometimes deletes it. A check reads it back after the load.
+//! Descriptions are often slightly invalid, so they are read as untyped trees, and a flaw costs only the operations
+//! that need the flawed part.
 //!
-//! Which field of a response is the item's key is only inferred. So every item carries a *mark*, a value that no other
-//! has, and an iteration goes on only if the read shows that mark. A wrong guess then fails a step, and cannot change or
-//! delete somebody else's item.
+//! # Terms
+//!
+//! The terms of `tally-config` apply to the experiment.
+//!
+//! - An *operation* is one method of one path.
+//! - A *resource* is a kind of *item* that one operation creates and another reads.
+//! - The *key* of an item is what identifies it in the path of the read.
+//! - The *mark* of an item is a value that no other item has.
+//!
+//! # Example
+//!
+//! `import` is given a description with `POST /orders` and `GET /orders/{id}`. `Resources::find` pairs them into a
+//! resource. `Life::of` finds the key in the field `id` of the creation's response, and puts the mark into a text field
+//! that the read returns. `Plan::new` makes a load of the resource. Its iteration creates the item's parents and the
+//! item, and reads it; where there are such operations, it also updates the item and sometimes deletes it. A check
+//! reads it back after the load. The result is `Imported`: the text of the experiment, and the reason for each
+//! operation that is left out.
+//!
+//! Which field of a response is the key is only inferred. So an iteration goes on only if the read shows the mark. A
+//! wrong guess then fails a step, and cannot change or delete somebody else's item.
 //!
 //! | step | file |
 //! |---|---|
@@ -15,9 +31,6 @@
 //! | build requests | `request`, from `sample`, `pattern` and `security` |
 //! | find the key and the mark of each resource, and its steps | `fields`, `life` |
 //! | choose the loads, and write them | `choice`, `plan`, `render` |
-//!
-//! Descriptions are often slightly invalid, so they are read as untyped trees, and a flaw costs only the operations that
-//! need the flawed part. This crate does no IO.
 
 mod choice;
 mod document;

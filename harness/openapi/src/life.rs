@@ -42,7 +42,6 @@ const SENSITIVE: &str = "admin hook hooks webhook webhooks callback callbacks su
 /// Takes the key from the end of an item's URL.
 const LAST_SEGMENT: &str = "matches '([^/?#]+)/?(?:[?#].*)?$'";
 
-/// One step of a load.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Step {
     pub(crate) name: String,

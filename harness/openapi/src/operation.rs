@@ -15,7 +15,6 @@ const ACTIONS: &str = "abort activate add approve cancel clear copy create deact
     flush kill logoff logout move purge reboot reload remove rename reset restart restore revoke rollback rotate send set \
     shutdown signout start stop terminate truncate unsubscribe update upgrade wipe";
 
-/// One method of one path.
 pub(crate) struct Operation<'d> {
     pub(crate) document: &'d Document,
     /// In upper case.

@@ -27,7 +27,6 @@ pub(crate) struct Resource<'d> {
     pub(crate) link: &'d Value,
 }
 
-/// All resources of a description.
 pub(crate) struct Resources<'d> {
     pub(crate) operations: &'d [Operation<'d>],
     pub(crate) all: Vec<Resource<'d>>,

@@ -78,7 +78,6 @@ impl Cell {
         }
     }
 
-    /// Its value as JSON.
     pub(crate) fn to_json(&self) -> String {
         let is_json_literal =
             |text| matches!(text, "true" | "false" | "null") || crate::number::is_number(text);

@@ -2,7 +2,6 @@
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-/// A body as text.
 #[derive(Debug)]
 pub(crate) struct BodyText {
     pub(crate) text: String,

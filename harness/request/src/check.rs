@@ -1,7 +1,7 @@
 //! Conditions on a response, such as `status == 201 && json('$.key') == id`, and expressions that extract a value from one.
 //!
-//! A [`Check`] is the parsed syntax tree. Binding it resolves its names (columns, variables, the environment) once, and gives a
-//! [`BoundCheck`], which is evaluated for each response. The `asks_*` methods tell which parts of a response it reads.
+//! A [`Check`] is the parsed syntax tree. Binding it gives a [`BoundCheck`], which is evaluated for each response. The
+//! `asks_*` methods tell which parts of a response it reads.
 
 mod absence;
 mod clauses;

@@ -1,9 +1,40 @@
 //! Requests to a service, and checks of its responses.
 //!
-//! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition
-//! on a response, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`ParseError`]), then
-//! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). Only `{{ now }}` and
-//! the expiry of cookies read a clock; the rest is pure.
+//! `tally-config` parses them with the experiment file, and `tally-load` evaluates them during a trial. Only
+//! `{{ now }}` and the expiry of cookies read a clock; the rest is pure. The module `import` makes requests from HAR
+//! files and curl commands.
+//!
+//! # Terms
+//!
+//! The terms of `tally-core` and `tally-history` apply.
+//!
+//! - A *template* ([`Template`]) is a text with *placeholders* for values, such as `{{ row.user }}`. A [`Request`] is
+//!   made of templates. It is an HTTP request, a gRPC *call*, or a list of *commands* such as SQL statements.
+//! - A *check* ([`Check`]) is a condition on one response, in the syntax of `tally-condition`.
+//! - A *capture* is an expression, such as `json('$.token')`, that extracts a value from a response for later requests.
+//! - To *bind* a template or a check is to resolve its names, once, in what a trial knows before its first request
+//!   ([`Scope`]).
+//! - A *slot* is a bound placeholder whose value differs from one request to the next ([`Values`]).
+//! - In an import, a token or an id is *issued* if the server sent it in an earlier response of the recording.
+//!
+//! # Example
+//!
+//! ```toml
+//! request = "POST /orders"
+//! body = '{"key": "{{ id }}", "user": "{{ row.user }}"}'
+//! that = "status == 201 && json('$.key') == id"
+//! ```
+//!
+//! `Request::parse`, `Template::parse` and `Check::parse` read these three texts once. A mistake is a [`ParseError`]
+//! with its position.
+//!
+//! Before the load, `Request::bind` and `Check::bind` give a `BoundRequest` and a `BoundCheck`, in which `row.user` is
+//! the index of a column. For each request, `BoundRequest::write` takes the `Values` with its id and its row, escapes
+//! them for JSON, and appends the request as HTTP/1.1.
+//!
+//! `BoundCheck::judge` takes the same values and a `ResponseView`, and returns a `CheckOutcome`. It is `Passed` for a
+//! 201 that repeats the id, and `Failed` for a 500. For a 201 whose body Tally cannot decode it is `Undecided`, because
+//! the service is not to blame.
 
 #![allow(
     unexpected_cfgs,

@@ -104,7 +104,6 @@ impl PartialEq for Path {
 }
 
 impl Path {
-    /// Reads a path.
     pub(crate) fn parse(text: &str) -> Result<Self, PathError> {
         let (query, absolute_queries) = parse_query(text).map_err(|error| match syntax::corrected(text) {
             corrected if corrected != text && parse_query(&corrected).is_ok() => {

@@ -1,7 +1,7 @@
 //! The names that templates and checks can use, such as `id`, `row.user` and `env.TOKEN`, and how they get their values.
 //!
-//! A [`Name`] is parsed from text. Before a trial (one execution of an experiment) sends requests, the name is *bound* in a
-//! [`Scope`]: `env.TOKEN` becomes its text, and `row.user` a column index. Each request then supplies its [`Values`].
+//! A [`Name`] is parsed from text. Before a trial sends requests, the name is bound in a [`Scope`]: `env.TOKEN` becomes
+//! its text, and `row.user` a column index. Each request then supplies its [`Values`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A text with values in it: `/orders/{{ id }}`, `{"user": "{{ row.user }}"}`, `{{ id | base64 }}`.
+//! Parses templates: `/orders/{{ id }}`, `{"user": "{{ row.user }}"}`, `{{ id | base64 }}`.
 //!
 //! Values are escaped for their context: a quote in a row cannot end a JSON string, and a space cannot end a URL. `raw` turns
 //! escaping off, except for what would break the request line or start another header.

@@ -7,7 +7,6 @@ use std::path::Path;
 use crate::error::{TableError, unreadable};
 use crate::text::{beginning, into_text, refuse_nul};
 
-/// The size of the first read.
 const FIRST_READ_BYTES: u64 = 64 << 10;
 
 /// The problem of an input that has more than `limit` bytes, a whole number of MiB.

@@ -1,7 +1,6 @@
 //! Finds out from the beginning of a file what separates its fields and in which line its columns are named.
 //!
-//! Spreadsheets often have *title* rows, such as `Sales 2024,,,`, above the *header*, the row of column names. Titles
-//! are skipped, and so is the [decoration](crate::decoration) that tools print.
+//! Titles are skipped, and so is [decoration](crate::decoration).
 
 use std::collections::BTreeMap;
 
@@ -19,7 +18,6 @@ const SEPARATORS: [u8; 4] = [b'\t', b'|', b';', b','];
 /// The separator for files of one column: a control character that ordinary text does not contain.
 const NO_SEPARATOR: u8 = 0x1f;
 
-/// How a file is laid out.
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub(crate) separator: u8,

@@ -8,7 +8,6 @@ use tally_history::Metric;
 use super::names::{bare_metric, check_function_applies, function, metric};
 use super::{Clause, Comparison, Condition, MetricRef, Sample, Term, Unit};
 
-/// The longest condition in bytes.
 const MAX_CONDITION_BYTES: usize = 1_024;
 const EXAMPLE: &str = "p99(latency) < 800ms && lost == 0";
 

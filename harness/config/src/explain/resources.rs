@@ -1,7 +1,4 @@
 //! Estimates the disk space of a trial of a service. `tests/benchmarks/soak.py` compares it with real runs.
-//!
-//! A read-back reads an acknowledged write again to check that it was kept. A model is a data type, such as a queue,
-//! whose history of operations is checked for consistency.
 
 use tally_consistency::AnyModel;
 

@@ -1,7 +1,5 @@
 //! Reads a `[[fault]]` table. The keys that all faults share are read here. The target reads the keys that select
-//! victims (the programs or pods to hit), and the parser of the fault's `kind` reads the remaining keys.
-//!
-//! A *family* (`FaultEntry`) is a group of fault kinds that share one parser and one set of keys.
+//! victims, and the parser of the fault's `kind` reads the remaining keys.
 
 use std::time::Duration;
 

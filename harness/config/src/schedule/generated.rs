@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tally_workloads::{Arrivals, Fingerprint};
 
-/// Requests per block.
 const REQUESTS_PER_BLOCK: usize = 4_096;
 /// Blocks that stay in memory: enough for the requests that are prepared ahead, and those in flight.
 const CACHED_BLOCKS: usize = 64;

@@ -1,6 +1,6 @@
 //! `[[check]]`: conditions on a service's responses, and read-backs of acknowledged writes.
 //!
-//! A read-back is a later request that verifies that a write was kept. It is first rehearsed on a few extra iterations.
+//! A read-back is first rehearsed on a few extra iterations.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! `model` in `[[load]]`: the file says how each operation is sent, and Tally generates the operations.
 //!
-//! A model is an abstract data type, such as a register, a queue or a lock. The history of its operations is checked
-//! against the guarantees that the service claims. A [`Function`] declares one operation, such as `enqueue`.
+//! The history of a model's operations is checked against the guarantees that the service claims. A [`Function`]
+//! declares one operation, such as `enqueue`.
 
 mod declared;
 

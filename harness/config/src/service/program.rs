@@ -1,7 +1,4 @@
 //! `[[program]]`: the programs that Tally starts. One with `count` is a cluster, and becomes one [`Program`] per node.
-//!
-//! A node is one instance of a program. A role, such as `leader`, is a state of a node that a probe detects at run
-//! time.
 
 pub(super) mod action;
 pub(crate) mod expand;

@@ -14,7 +14,6 @@ use crate::{choices, keys};
 
 /// The name that stands for the load as the source of connections; no program can have it.
 pub const LOAD: &str = "";
-/// The default name of a service.
 const DEFAULT_SERVICE_NAME: &str = "service";
 
 choices! {

@@ -1,7 +1,7 @@
 //! Checks each `[[check]]` against the loads that it applies to.
 //!
-//! A check with `when = "after"` is a read-back: it fetches the item that an iteration wrote, to verify that the write
-//! was kept. In a scenario, the steps that write are marked with `effect`.
+//! A check with `when = "after"` is a read-back of the item that an iteration wrote. In a scenario, the steps that
+//! write are marked with `effect`.
 
 use tally_request::{Name, Request, Template};
 

@@ -50,7 +50,6 @@ fn is_from_browser(source: &str) -> bool {
 /// The byte offset in the source, and a character that `cmd.exe` passes on to the program.
 type LocatedChar = (usize, char);
 
-/// All commands of a text.
 pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
     let from_browser = is_from_browser(source);
     let (mut commands, mut word_count) = (Vec::new(), 0);

@@ -1,8 +1,9 @@
 //! Tracks the cookies, tokens and ids that a server issued during a recorded session, so that a replay uses fresh ones.
 //!
-//! If response 1 contains `"token": "a1b2c3d4"` and a later request sends `a1b2c3d4`, request 1 gets a *capture*, an expression
-//! that stores the value in the variable `token_1`, and the later request sends `{{ token_1 }}`. Values are matched, not names.
-//! The recording is read twice: first for the values that its requests send, then for the responses that these came from.
+//! If response 1 contains `"token": "a1b2c3d4"` and a later request sends `a1b2c3d4`, request 1 gets a capture that
+//! stores the value in the variable `token_1`, and the later request sends `{{ token_1 }}`. Values are matched, not
+//! names. The recording is read twice: first for the values that its requests send, then for the responses that these
+//! came from.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,5 @@
-//! Keeps session values and secrets out of imported requests. A value that the server *issued* in an earlier response becomes
-//! a placeholder for the fresh value; any other credential, and any other value that looks generated,
-//! becomes `{{ env.NAME }}`.
+//! Keeps session values and secrets out of imported requests. A value that the server issued becomes a placeholder for
+//! the fresh value; any other credential, and any other value that looks generated, becomes `{{ env.NAME }}`.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -50,7 +50,6 @@ pub(super) fn is_from_firefox(source: &str) -> bool {
     source.contains("Firefox/")
 }
 
-/// All commands of a text.
 pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
     let mut shell = Shell {
         source,

@@ -4,7 +4,6 @@ use super::text::Text;
 use crate::decode::url_decode;
 use crate::location::encode_illegal;
 
-/// The parts of a URL.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Parts {
     /// `https://shop.example:8443`.

@@ -1,8 +1,7 @@
 //! Binds a [`Request`]: does once, before the load starts, the work that is the same for every time it is sent.
 //!
 //! Binding resolves the names in the request's templates, merges its headers with the common and the default ones, and
-//! decides how values are escaped in its body. The resulting [`BoundRequest`] lacks only per-request values such as
-//! `{{ id }}`. A request is an HTTP request, a gRPC call (just "call" here), or a list of commands such as SQL statements.
+//! decides how values are escaped in its body. The resulting [`BoundRequest`] lacks only per-request values.
 
 use super::bound::{BoundRequest, Message};
 use super::multipart::Multipart;

@@ -1,7 +1,7 @@
 //! Writes a request as HTTP/1.1 bytes, filling in the values that differ from one request to the next.
 //!
-//! A *read-back* is a request that later verifies what a request of the load wrote. It can use a value *captured* from the
-//! response to that write: `GET {{ captured }}` follows a `Location` header, for example.
+//! A read-back can use a value captured from the response to its write: `GET {{ captured }}` follows a `Location`
+//! header, for example.
 
 use bytes::Bytes;
 

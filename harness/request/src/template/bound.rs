@@ -1,7 +1,7 @@
 //! Binds a template before the load starts, and renders it for each request.
 //!
-//! Binding turns a placeholder with a constant value, such as `{{ env.TOKEN }}`, into literal text. A placeholder that
-//! differs per request, such as `{{ id }}`, becomes a *slot*, which is filled in when the template is written.
+//! Binding turns a placeholder with a constant value, such as `{{ env.TOKEN }}`, into literal text. Any other, such as
+//! `{{ id }}`, becomes a slot, which is filled in when the template is written.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! A *slot* is a placeholder such as `{{ row.name | base64 }}` whose name has been resolved. Writing it looks the value up,
-//! applies the filters, and escapes the result for the surrounding format: a URL, a header, JSON or XML.
+//! Writes a slot such as `{{ row.name | base64 }}`: looks the value up, applies the filters, and escapes the result for
+//! the surrounding format: a URL, a header, JSON or XML.
 
 use super::Within;
 use super::filter::{BoundFilter, Operation, escape_json};

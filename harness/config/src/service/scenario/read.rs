@@ -37,7 +37,6 @@ pub(crate) const KEYS: [&str; 10] = [
     "metric",
     "clear_cookies",
 ];
-/// The most steps of a scenario.
 const MAX_STEPS: usize = 2_000;
 
 /// The keys that are written in the `[[load]]` table itself, outside its steps.
