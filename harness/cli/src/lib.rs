@@ -1,6 +1,12 @@
 //! The `tally` program: the harness, with the platform plugged in if the feature `platform` is on.
 //!
-//! This is the only crate that names both.
+//! This is the only crate that names both. The commands themselves are in `tally-commands`.
+//!
+//! # Example
+//!
+//! For `tally run orders.toml`, `main` first installs what `registry` returns: the URL schemes of `tally-load`, the
+//! kinds of fault of `tally-faults`, and the platform's plug-in. That is how the parser comes to know `kind = "kill"`.
+//! It then calls `tally_commands::main`, and turns its `Exit` into the exit code.
 
 #[cfg(feature = "platform")]
 mod platform;

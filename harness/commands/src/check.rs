@@ -1,8 +1,7 @@
 //! `tally check RUN...`: checks stored histories again with the current checker and the options of the run.
 //!
-//! A run consists of trials, and each trial has a *history* of its requests and responses. Checking yields *claims*:
-//! statements that hold, fail or are unknown, and that together decide the verdict. A *gap* is a missing part of the
-//! record, which rules out a pass.
+//! Checking yields claims, which together decide the verdict. A *gap* is a missing part of the record, which rules out
+//! a pass.
 
 mod history;
 

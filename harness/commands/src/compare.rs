@@ -1,6 +1,4 @@
-//! `tally compare [A B...]`: stored runs side by side.
-//!
-//! An *arm* is one of the compared variants, and a *gate* is a `--fail-if` condition on its difference from the first arm.
+//! `tally compare [A B...]`: stored runs side by side, with the gates of `--fail-if`.
 
 use std::path::PathBuf;
 

@@ -203,7 +203,6 @@ fn list_line(name: &str, help: &str) -> String {
     format!("  {name:<NAME_COLUMN$}  {help}")
 }
 
-/// A suggestion for an unknown name.
 fn suggest_name(what: &str) -> String {
     let all = tally_config::vocabulary(&tally_runner::registry().format);
     let names = all.iter().map(|meaning| meaning.name);

@@ -1,8 +1,7 @@
 //! `tally hunt EXPERIMENT`: searches for a violation, shrinks it, and writes it as an experiment file.
 //!
-//! A *case* is one variation of the experiment, with its own seed and schedule of faults. The search runs cases until one
-//! yields a *finding*: a checker's violation, or a service that exits or stays down. That case is reduced to the faults and
-//! load that the failure needs, and then repeated to measure how reliably it fails.
+//! The search runs cases until one yields a finding. That case is reduced to the faults and load that the failure
+//! needs, and then repeated to measure how reliably it fails.
 
 mod aim;
 mod allowed;

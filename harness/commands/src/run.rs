@@ -1,8 +1,6 @@
 //! `tally run EXPERIMENT...`: reads and validates all experiments, and then runs each by itself or as a comparison.
 //!
-//! An *arm* is one variant in a comparison. *Agents* are extra processes that send the load. Throughout this file, a
-//! `(String, Experiment)` is an experiment with its TOML source, and an *override* is a key and a value as given to
-//! `--set`.
+//! Throughout this file, a `(String, Experiment)` is an experiment with its TOML source.
 
 mod against;
 mod once;

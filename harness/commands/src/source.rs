@@ -57,7 +57,6 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
     }
 }
 
-/// A suggestion for an unknown name.
 fn suggest_name(wanted: &Path) -> String {
     let file = wanted.with_extension("toml");
     if file != wanted && file.is_file() {

@@ -1,5 +1,5 @@
-//! Checks permissions for a user's Kubernetes workload (`tally doctor`), and restores it after a killed run (`tally down`).
-//! Both cover every *arm*, that is, every variant in the experiment's `[compare]` table.
+//! Checks permissions for a user's Kubernetes workload (`tally doctor`), and restores it after a killed run
+//! (`tally down`). Both cover every arm in the experiment's `[compare]` table.
 
 use std::path::Path;
 

@@ -80,7 +80,6 @@ struct Located<'a> {
     problem: &'a Diagnostic,
 }
 
-/// All problems as JSON.
 pub(super) fn to_json<'a>(name: &'a str, source: &str, problems: &'a [Diagnostic]) -> Vec<serde_json::Value> {
     let located = |problem: &'a Diagnostic| {
         let place = problem.span.map(|span| line_and_column(span, source));

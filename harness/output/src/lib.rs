@@ -1,4 +1,14 @@
 //! Prints results on standard output, progress and errors on standard error, and the exit code.
+//!
+//! All of it passes the gate of `tally-secrets`, and untrusted text is escaped so that it cannot control the terminal.
+//!
+//! # Example
+//!
+//! The program makes one `Output` from the `Style` that its flags ask for. A command that cannot read its file calls
+//! `Output::error` and returns `Exit::BadInput`, whose code is 2. One that succeeds gives its result to both
+//! `Output::line` and `Output::document`; only the second prints with `--json`, and only the first without. If there
+//! was no document, `Output::finish` prints one with the exit code and the errors, so that `--json` yields one even
+//! after a failure.
 
 mod diagnostics;
 mod exit;

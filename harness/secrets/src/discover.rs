@@ -1,7 +1,6 @@
 //! Finds the secrets of an experiment: the values of the variables that it names, and credentials that are written in it.
 //!
-//! A credential is called typed if the user wrote its value into the experiment, instead of referring to a variable
-//! with `{{ env.NAME }}`. Typed credentials are passed around as pairs of name and value.
+//! Typed credentials are passed around as pairs of name and value.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Tokens that Tally learns of during a run, above all from the responses to logins, whether or not a step captures them.
+//! Learns tokens, whether or not a step captures them, and finds them again.
 //!
 //! A service may repeat one to any user or in its log, so they are known to the whole process. Every arrival may log in, so
 //! only hashes of a limited number are kept, and instead of encoding each token, the search decodes the text. They become

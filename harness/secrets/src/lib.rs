@@ -1,15 +1,29 @@
 //! Masks secrets in text that is recorded or shown.
 //!
-//! Before a run, [`discover`] finds the secrets of its experiment and [`register`] makes them known to the whole process;
-//! [`discover_inherited`] and [`ContainerSecrets`] find those of programs and containers. All that is stored or printed passes the
-//! [`gate`], so a new field or message needs no care. Only code that truncates or wraps text must call [`mask`] first, because a part of a secret is not recognised.
+//! Before a run, [`discover`] finds the secrets of its experiment and [`register`] makes them known to the whole
+//! process; [`discover_inherited`] and [`ContainerSecrets`] find those of programs and containers. All that is stored
+//! or printed passes the [`gate`], so a new field or message needs no care. Only code that truncates or wraps text must
+//! call [`mask`] first, because a part of a secret is not recognised.
 //!
-//! A secret becomes `{{ env.NAME }}`, and an encoded one `{{ env.NAME | base64 }}` or the like. Different texts stay different, so
-//! checkers may compare masked values; masking twice changes nothing.
+//! # Terms
 //!
-//! Text that others wrote may also have tokens that the service issued, parts of secrets, and credentials that Tally never met.
-//! They become `***` in what passes [`quote`], as all text from a request, a response or a log must, and in
-//! [stored logs](gate::mask_logs).
+//! - A *registered* secret is known in advance, and becomes `{{ env.NAME }}`. Different texts stay different, so
+//!   checkers may compare masked values; masking twice changes nothing.
+//! - A secret is *typed* if the user wrote its value into the experiment or on the command line, instead of naming a
+//!   variable.
+//! - A *form* is a secret, or a part of it, in some encoding. An encoded secret becomes `{{ env.NAME | base64 }}` or
+//!   the like.
+//! - A *learned* token is one that Tally meets during a run, above all in the response to a login.
+//! - *Quoted* text is what others wrote: a request, a response or a log. It may also have tokens that the service
+//!   issued, parts of secrets, and credentials that Tally never met. They become `***` in what passes [`quote`], as all
+//!   such text must, and in [stored logs](gate::mask_logs).
+//!
+//! # Example
+//!
+//! An experiment sends the header `Authorization: Bearer {{ env.TOKEN }}`. `discover` looks the variable up and returns
+//! a `Secret`, which is passed to `register`. If the service repeats the token in an error, `gate::write_file` and
+//! `gate::print_line` put `{{ env.TOKEN }}` in its place. If a login returns a session token, `learn_body` remembers
+//! it, and `quote` shows it as `***` in the evidence of a failed request.
 
 mod automaton;
 mod conceal;

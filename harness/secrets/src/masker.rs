@@ -1,7 +1,7 @@
 //! Replaces all forms of a set of secrets in one pass over text, JSON or a stream.
 //!
-//! A form is a secret, or a part of it, in some encoding. A secret that is a plain word, such as `postgres`, is masked
-//! only where it stands alone, and not where it may be a name that Tally itself wrote.
+//! A secret that is a plain word, such as `postgres`, is masked only where it stands alone, and not where it may be a
+//! name that Tally itself wrote.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;

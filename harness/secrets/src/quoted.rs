@@ -1,4 +1,4 @@
-//! Masks text that others wrote: requests, responses and logs. Evidence and stored logs get the same treatment.
+//! Masks quoted text. Evidence and stored logs get the same treatment.
 //!
 //! By Valgrind's counts on x86-64, masking a log takes about 40 instructions for each byte, 80 with secrets and 220
 //! with learned tokens. Searching a response for tokens takes about 800, and one more for each byte of its body.

@@ -1,7 +1,6 @@
 //! Builds a run from faults and their follow-ups. Times are in milliseconds.
 //!
-//! A site is a kind of disk call on a file, at one moment of a program's life. To strike a site is to trigger a fault on that
-//! call. The follow-up is the restart after a fault, which shows what the fault left on the disk.
+//! The follow-up is the restart after a fault, which shows what the fault left on the disk.
 
 use tally_core::Moment;
 use tally_disk::Site;

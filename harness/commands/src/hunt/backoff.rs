@@ -1,7 +1,7 @@
 //! Leaves room in a schedule for the kubelet, which waits ever longer before it restarts a container. Pods outlive a run, and so
 //! does their back-off. Times are in milliseconds; the constants are the kubelet's defaults ("Pod Lifecycle", KEP-4603).
 //!
-//! An *episode* is a group of faults that overlap or touch. It is moved or left out as a whole.
+//! An episode is moved or left out as a whole.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A *case* is an experiment in a form that `tally hunt` can vary, shrink and write back as TOML.
+//! Holds a case in a form that `tally hunt` can vary, shrink and write back as TOML.
 //!
 //! Repeating faults are expanded: a fault with `every` becomes one *occurrence* for each time that it fires. Times are in
 //! milliseconds, and those of faults count from the end of the warm-up.

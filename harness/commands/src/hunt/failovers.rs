@@ -1,8 +1,7 @@
 //! Builds runs that test a change of leader in a cluster. Times are in milliseconds.
 //!
-//! Each run has two faults from the experiment file. The *cause* hits the leader and forces an election; the *strike* hits
-//! the new leader as soon as it appears. A fault is either a *stall*, which freezes or isolates a node, or an *outage*,
-//! such as a kill.
+//! Each run has two faults from the experiment file. The *cause* hits the leader and forces an election; the *strike*
+//! hits the new leader as soon as it appears. A fault is either a stall or an *outage*, such as a kill.
 
 use tally_config::Experiment;
 use tally_core::Pick;

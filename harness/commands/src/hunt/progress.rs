@@ -1,8 +1,6 @@
 //! Tracks the faults that `tally hunt` has tried at one site, and decides which fault and which site come next.
 //!
-//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
-//! To *strike* a site is to trigger a crash or a disk error on that call. An attempt *hits* if the fault fires in a run
-//! that can be checked, and *misses* otherwise.
+//! An attempt *hits* if the fault fires in a run that can be checked, and *misses* otherwise.
 //!
 //! Each site has a list of faults to try, and every hit advances to the next fault. One pass through the list is a *round*.
 

@@ -1,5 +1,5 @@
-//! Runs one *case* (a variation of the experiment) for `tally hunt`, and classifies the outcome. The run directory is
-//! deleted unless it shows a violation or explains an inconclusive result.
+//! Runs one case for `tally hunt`, and classifies the outcome. The run directory is deleted unless it shows a violation
+//! or explains an inconclusive result.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

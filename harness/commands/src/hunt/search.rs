@@ -1,9 +1,5 @@
 //! The main loop of `tally hunt`. It runs the experiment as written, and then shares the time between three sources of
-//! runs:
-//!
-//! - the *sweep*, which aims faults at particular disk calls;
-//! - *failovers*, which hit a cluster's leader and then its successor;
-//! - random variations of the experiment's schedule.
+//! runs: the sweep, failovers, and random variations of the experiment's schedule.
 
 use std::time::{Duration, Instant};
 

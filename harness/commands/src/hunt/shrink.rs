@@ -1,8 +1,7 @@
 //! Makes a failing case smaller, by delta debugging (Zeller and Hildebrandt, 2002) with a test that does not always repeat.
 //!
-//! A *case* is an experiment with a fixed schedule of faults. Each pass proposes smaller candidates, such as the case
-//! without half of its faults, and adopts any candidate that still fails. A failure may depend on chance, so a candidate
-//! gets up to two runs.
+//! Each pass proposes smaller candidates, such as the case without half of its faults, and adopts any candidate that
+//! still fails. A failure may depend on chance, so a candidate gets up to two runs.
 
 use toml::Value;
 

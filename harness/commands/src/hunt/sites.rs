@@ -1,8 +1,5 @@
 //! Reports which sites of a program `tally hunt` has struck. It also points out files that were never synced, and a load
 //! that caused no compaction.
-//!
-//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
-//! To *strike* a site is to trigger a crash or a disk error on that call.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,8 +1,5 @@
 //! Lists the crashes and disk errors that `tally hunt` tries at a site.
 //!
-//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
-//! To *strike* a site is to trigger a crash or a disk error on that call.
-//!
 //! A power loss can damage what was not synced in two ways. A *tear* lets only a part of the data reach the disk; the
 //! possible tears of a call are numbered from 1. *Lost names* are directory operations, such as renames, that are undone.
 

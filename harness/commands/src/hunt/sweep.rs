@@ -1,8 +1,5 @@
-//! The *sweep* is the systematic part of `tally hunt`. It records the disk calls of each program, tries a few fixed
-//! combinations of faults, and then strikes every site, the rarest first. This file chooses the next run.
-//!
-//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
-//! To *strike* a site is to trigger a crash or a disk error on that call.
+//! The sweep records the disk calls of each program, tries a few fixed combinations of faults, and then strikes every
+//! site, the rarest first. This file chooses the next run.
 //!
 //! Times are in milliseconds, except in fault records, which have nanoseconds.
 

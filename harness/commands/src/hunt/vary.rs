@@ -1,8 +1,7 @@
 //! Draws a random schedule from the faults of an experiment, for `tally hunt`. Times are in milliseconds.
 //!
-//! The unit of scheduling is an *episode*: a group of faults that overlap or touch in the experiment file. Episodes are
-//! reordered and repeated, but never overlap each other. Only a *stall* (a pause, partition or black hole) may last longer
-//! than in the file.
+//! The unit of scheduling is an episode of the experiment file. Episodes are reordered and repeated, but never overlap
+//! each other. Only a stall may last longer than in the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +11,6 @@ use toml::Value;
 use super::allowed::{KILL, POWER_LOSS, STOP};
 use super::case::{Case, Occurrence, last_end, moved};
 
-/// The most episodes of one run.
 const MAX_EPISODES: usize = 100;
 /// A power loss that waits for a disk call fires at the nth such call, where n is drawn from 1 to this number.
 const MAX_NTH: u64 = 8;

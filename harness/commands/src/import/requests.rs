@@ -21,7 +21,6 @@ use crate::unused_flags::is_given;
 const MAX_HAR_BYTES: u64 = 1 << 30;
 /// The largest file of curl commands.
 const MAX_CURL_BYTES: u64 = 16 << 20;
-/// The most requests of an experiment.
 const MAX_REQUESTS: usize = 2_000;
 /// How many leading bytes are read to detect the kind of file.
 const DETECTION_BYTES: u64 = 64 << 10;

@@ -1,8 +1,6 @@
 //! `tally run FILE... --against ARM,...`, or of a file with [compare]: the same experiment on several arms, side by side.
 //!
-//! An *arm* is one variant of the experiment, such as an old or a new build. A *pair* is one trial of each arm, all with
-//! the same seed; `experiments` is indexed by arm and then by pair. A *gate* is a condition on the difference between arms,
-//! as in `--fail-if`.
+//! `experiments` is indexed by arm and then by pair.
 
 use std::time::Instant;
 
