@@ -1,4 +1,16 @@
 //! Small types and functions that the harness and the platform share. No IO.
+//!
+//! - `Diagnostic` is a problem in a user's text, with its `Span` and its remedy.
+//! - `Holds` records which fault holds which victim, so that faults overlap alike on every target.
+//! - `Instant` is a point in time that logic is given, so that it never reads a clock.
+//! - `Sanitizer` escapes untrusted text for a terminal.
+//! - `named!` declares an enumeration whose values have the same name in files, flags and JSON.
+//!
+//! # Example
+//!
+//! A parser meets the unknown word `sucess`. `did_you_mean` picks `success` from the names that it knows, and
+//! `Diagnostic::new`, `at` and `help` put the message, the place and that suggestion together. The caller renders the
+//! result.
 
 mod diagnostic;
 mod holds;

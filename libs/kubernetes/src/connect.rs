@@ -15,7 +15,6 @@ use tower::{BoxError, ServiceBuilder};
 use crate::Error;
 use crate::proxy::ProxyVariables;
 
-/// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whose credentials are used.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-/// The timeout of a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A failed call.
@@ -84,7 +83,6 @@ fn message(status: &kube::core::Status) -> String {
     })
 }
 
-/// An error with its causes.
 fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use http::Uri;
 use ipnet::IpNet;
 
-/// The proxy variables of a process.
 #[derive(Debug)]
 pub(crate) struct ProxyVariables {
     https_proxy: Option<String>,

@@ -1,4 +1,10 @@
 //! Sets up logging: to standard error, or to a rotating file for a process that may run for days.
+//!
+//! # Example
+//!
+//! A process calls `init` with a default filter such as `warn`, which `TALLY_LOG` overrides, and then logs with the
+//! macros of `tracing`. `mask_with` sets the function that removes secrets from each line. After `redirect` to
+//! `NAME.log`, lines go to a `RotatingFile`: when it has `LOG_BYTES`, it replaces `NAME.old.log` and a new file begins.
 
 mod rotating;
 

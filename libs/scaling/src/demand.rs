@@ -1,7 +1,4 @@
 //! Finds the fewest slots that handle the expected load of a layer in time.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. A *slot* is the
-//! capacity to run one task at a time.
 
 use crate::station::Station;
 

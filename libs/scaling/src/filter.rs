@@ -92,7 +92,6 @@ impl LoadFilter {
     const TREND_DAMPING: f64 = 0.9;
     /// The variance added per interval to the log rate and to the trend.
     const PROCESS_NOISE: [f64; 2] = [0.02 * 0.02, 0.01 * 0.01];
-    /// Variances at the start.
     const INITIAL_VARIANCE: [f64; 2] = [1.0, 0.01];
     /// Weight of the newest count in the dispersion.
     const DISPERSION_WEIGHT: f64 = 0.05;

@@ -1,6 +1,4 @@
 //! Estimates the arrival rate and service time of a layer, for model-based policies.
-//!
-//! A *layer* is a queue of tasks with its workers. A *report* gives its arrivals and completions during one interval.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Runs one active policy, and shadow policies whose decisions are only recorded.
+//! Runs one active policy, and its shadows on the same signals.
 
 use std::sync::Arc;
 

@@ -1,8 +1,5 @@
 //! Detects whether tasks wait for sets, or for something that more sets would not fix: a host whose CPUs are all busy,
 //! a slow store.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
 
 use crate::Interval;
 

@@ -1,6 +1,4 @@
 //! Limits how fast a policy removes sets: late, in steps, and to zero only after a long time without work.
-//!
-//! A *set* is the unit of scaling, such as a pod.
 
 use std::time::Duration;
 

@@ -4,8 +4,6 @@
 //! Logarithms, because the error of a mean is proportional to it. On a plain scale an estimate that is ten times too high
 //! would take its own correction for noise, and a few tasks are enough to get there: one exponential service time in 800 is
 //! 6.7 times the mean. On a logarithmic scale the noise does not depend on the estimate.
-//!
-//! A *layer* is a queue of tasks with its workers.
 
 /// The estimate of a positive number, from the means of samples.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,7 +1,4 @@
 //! The input of every policy.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
 
 use std::time::Duration;
 

@@ -2,8 +2,6 @@
 //!
 //! GI/G/c with one FIFO queue. Waiting is Erlang C for M/M/c, scaled by the variability of arrivals and service (Allen and
 //! Cunneen); its tail is taken to be exponential. Exact for M/M/c, an approximation of some ten percent elsewhere.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 /// Load and service times of a layer. All times are in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,7 +1,6 @@
 //! Detects a jump of the arrival rate between two reports, with a cumulative sum (Page, Biometrika 41, 1954).
 //!
-//! A *report* gives the statistics of one interval, and the rate filter learns only from reports. Arrivals are counted
-//! more often, so this test notices a jump, or *surge*, sooner. A *set* is the unit of scaling, such as a pod.
+//! The rate filter learns only from reports. Arrivals are counted more often, so this test notices a surge sooner.
 
 use std::time::Duration;
 

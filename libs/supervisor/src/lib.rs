@@ -7,6 +7,13 @@
 //! - [`Poller`] and [`poll_until`] wait for a change that no event announces, such as a process becoming ready.
 //!
 //! When to restart, and what the messages mean, is up to the caller.
+//!
+//! # Example
+//!
+//! To run a server that daemonises, a process calls `ProcessTree::supervise`, after which orphans become its children,
+//! and spawns the command that `ProcessTree::command` prepares. `ProcessTree::signal` then reaches every descendant,
+//! and `ProcessTree::reap` tells when none is left. If the supervisor itself is killed, `leftovers` finds its processes
+//! by a mark in their environment.
 
 pub mod child;
 mod coprocess;

@@ -1,5 +1,4 @@
-//! Checks this model of the Horizontal Pod Autoscaler against test cases. A *row* is one case: a JSON object with the
-//! inputs of a calculation and the result that Kubernetes gives.
+//! Checks this model of the Horizontal Pod Autoscaler against test cases.
 //!
 //! A file is a JSON array of rows. Every row has a `kind`, the values of that kind, and what is expected (`exp`,
 //! `util`, `usage`, `error`, `cond`, `log_len`); `compat` names a version, `id`, `src` and `note` are descriptive.

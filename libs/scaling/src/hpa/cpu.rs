@@ -1,6 +1,4 @@
 //! The resource `cpu` of a layer: how busy its sets are, as metrics-server would report it.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use std::time::Duration;
 

@@ -1,8 +1,5 @@
 //! `hpa`: the model of the HorizontalPodAutoscaler as a scaling policy, on the depth of the layer or on how busy its sets
 //! are.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
 
 use std::time::Duration;
 

@@ -154,7 +154,6 @@ impl RateLimiter<'_> {
     }
 }
 
-/// Saturates to 32 bits.
 fn saturate_to_i32(wide: i64) -> i32 {
     wide.clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }

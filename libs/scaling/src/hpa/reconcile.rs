@@ -1,5 +1,5 @@
-//! One *reconcile*, or pass of the HorizontalPodAutoscaler: decides how many replicas its target should have, and
-//! records the reasons as status conditions.
+//! One reconcile: decides how many replicas the autoscaler's target should have, and records the reasons as status
+//! conditions.
 
 use tally_base::Instant;
 

@@ -1,7 +1,5 @@
 //! `clairvoyant` and `static-optimum` know the *plan*, the experiment's schedule of load, in advance. They cannot be
 //! deployed, and serve as references for the other policies.
-//!
-//! A *set* is the unit of scaling, such as a pod. The *lead* time is how far ahead a set must be requested.
 
 use std::time::Duration;
 
@@ -63,7 +61,6 @@ pub struct Clairvoyant {
     rules: Rules,
     forecast: LoadForecast,
     sets_per_interval: Vec<u32>,
-    /// When the plan began.
     plan_start: Option<Instant>,
     wanted: u32,
 }

@@ -12,8 +12,6 @@
 //!
 //! Sets of a layer share one queue, so the model overstates waiting, and it means nothing at u >= 1. That is why it is only
 //! a baseline.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use crate::observed::Estimator;
 use crate::scale_down::ScaleDown;
@@ -128,7 +126,6 @@ impl Policy for Dc2Ps {
 struct Filter {
     /// The state: background utilization, overhead and service time.
     state: [f64; 3],
-    /// The covariance of the state.
     covariance: [[f64; 3]; 3],
 }
 

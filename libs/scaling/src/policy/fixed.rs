@@ -1,6 +1,4 @@
 //! `fixed-N`: always the same number of sets.
-//!
-//! A *set* is the unit of scaling, such as a pod.
 
 use crate::{Decision, Policy, Rules, Signal};
 

@@ -6,9 +6,6 @@
 //! start-up time plus two intervals. It extrapolates only the part of the trend beyond one standard deviation, and caps
 //! the rate at four times the last minute's peak. `demand.rs` then sizes the layer by the queueing model of
 //! `station.rs`.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. A *slot* is the
-//! capacity to run one task at a time. A *surge* is a sudden jump of the arrival rate.
 
 use std::time::Duration;
 
@@ -273,7 +270,6 @@ impl Kalman {
     }
 }
 
-/// The longest prediction horizon, in intervals.
 const MAX_HORIZON_INTERVALS: u32 = 256;
 
 impl Policy for Kalman {

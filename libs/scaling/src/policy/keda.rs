@@ -1,7 +1,4 @@
 //! `keda`: the event-driven autoscaler, which scales a layer to zero and back and leaves the rest to an `hpa`.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
 
 use std::time::Duration;
 

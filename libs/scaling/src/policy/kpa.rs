@@ -1,6 +1,4 @@
 //! `kpa`: the autoscaler of Knative, which averages concurrency over a stable window and a short one for panic.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use std::collections::VecDeque;
 use std::time::Duration;

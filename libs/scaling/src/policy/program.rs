@@ -1,6 +1,4 @@
 //! The user's program as a policy: it reads each signal as a line of JSON, and replies with a number.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod.
 
 use std::fmt;
 

@@ -1,8 +1,5 @@
 //! `threshold`: scales up when a layer has more tasks per set than a threshold, 4 by default. Unlike
 //! `threshold-report`, it counts sets that are already starting, and it scales down, within bounds.
-//!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
 
 use tally_base::Instant;
 

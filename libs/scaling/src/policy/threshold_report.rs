@@ -1,9 +1,6 @@
 //! `threshold-report`: a baseline that takes the original report literally. Every enqueue checks the layer's depth, and
 //! adds a set if it is above the threshold.
 //!
-//! A *layer* is a queue of tasks with its workers, and a *set* is its unit of scaling, such as a pod. The *depth* of a
-//! layer counts its waiting and running tasks.
-//!
 //! The *report* is "Serverless Platform from Scratch", which Tally's platform implements; see `docs/report-map.md`.
 
 use crate::{Decision, Policy, Rules, Signal};

@@ -1,4 +1,4 @@
-//! Compares the expectations of a *row*, one JSON test case for the autoscaler model, with the model's result.
+//! Compares the expectations of a row with the model's result.
 //!
 //! A row may expect `exp` (replicas), `util` (utilization in percent), `usage` (milli-units), `error` (part of a
 //! message), `cond` (status conditions) and `log_len` (the number of remembered recommendations).
@@ -21,7 +21,6 @@ pub(super) struct Expected {
     fails_on_unexpected_error: bool,
 }
 
-/// A condition that is expected.
 #[derive(Debug)]
 struct ExpectedCondition {
     /// None if only a reason is given.
@@ -30,7 +29,6 @@ struct ExpectedCondition {
     text: String,
 }
 
-/// The model's result for a row.
 #[derive(Debug, Default)]
 pub(super) struct ModelResult {
     pub(super) replicas: Option<i32>,

@@ -2,8 +2,6 @@
 //!
 //! A getter that fails reports to the [`Sink`] and returns a harmless value, so that reading goes on to the next problem.
 //! If there is any problem, nothing is evaluated.
-//!
-//! A *row* is one test case for the autoscaler model, written as a JSON object.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -81,7 +79,6 @@ impl<'a> Fields<'a> {
         })
     }
 
-    /// Reports a problem with a field.
     pub(super) fn report_problem(&self, name: &str, message: impl Into<String>) {
         self.sink
             .report(&self.row, format!("{}{name}", self.path), message.into());
@@ -220,7 +217,6 @@ impl<'a> Fields<'a> {
         value.as_bool()
     }
 
-    /// Text, if the field is there.
     pub(super) fn optional_text(&self, name: &'static str) -> Option<&'a str> {
         let value = self.value(name)?;
         if value.as_str().is_none() {

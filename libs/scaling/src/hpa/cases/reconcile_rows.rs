@@ -1,7 +1,6 @@
-//! Parses the test cases for a reconcile, which is one whole pass of the autoscaler.
+//! Parses the test cases for a reconcile.
 //!
-//! A *row* is one case: a JSON object with inputs, such as `cur` (the current replicas), and Kubernetes' result. Parsing a
-//! row gives a closure that runs the model on those inputs.
+//! Parsing a row gives a closure that runs the model on its inputs.
 
 use std::time::Duration;
 

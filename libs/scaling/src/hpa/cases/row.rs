@@ -1,4 +1,4 @@
-//! Parses one row, which is one test case: the calculation to run, and the result that Kubernetes gives for it.
+//! Parses one row: the calculation to run, and the result that Kubernetes gives for it.
 
 use super::compare::{Evaluation, Expected};
 use super::fields::Fields;

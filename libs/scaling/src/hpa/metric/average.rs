@@ -201,7 +201,6 @@ fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
     })
 }
 
-/// Saturates to 64 bits.
 fn saturate_to_i64(wide: i128) -> i64 {
     wide.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
 }
