@@ -29,7 +29,7 @@ use serde::Serialize;
 pub(crate) use arms::latency as latency_of_arms;
 pub use arms::{longest_trial_seconds, median_over_time, median_per_second, per_arm};
 pub use axis::Axis;
-pub(crate) use cluster::lanes;
+pub(crate) use cluster::tracks;
 pub use columns::{Column, Measure, side_by_side};
 pub use cost::latency_against_cost;
 pub(crate) use curve::{lag, percentiles};

@@ -57,7 +57,7 @@ fn no_leader_two_leaders_links_and_the_failover_are_shown() {
             "{part}\n{terminal}"
         );
     }
-    for lane in [
+    for track in [
         "&lt;c&gt;",
         "a\u{2194}b",
         "b\u{2192}&lt;c&gt;",
@@ -66,7 +66,7 @@ fn no_leader_two_leaders_links_and_the_failover_are_shown() {
         "to new leader",
         "to first write",
     ] {
-        assert!(page.contains(&format!(">{lane}</text>")), "{lane}");
+        assert!(page.contains(&format!(">{track}</text>")), "{track}");
     }
     assert!(!page.contains("<c>") && !page.contains("b\u{2194}a"));
 }

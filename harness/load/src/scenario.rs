@@ -47,14 +47,14 @@ impl<'a> ScenarioUsers<'a> {
         }
     }
 
-    /// The step that a lane sends now.
-    fn step(&self, user: u32, lane: usize) -> usize {
-        self.users[user as usize].iteration.step(lane)
+    /// The step that a strand sends now.
+    fn step(&self, user: u32, strand: usize) -> usize {
+        self.users[user as usize].iteration.step(strand)
     }
 }
 
 impl Behavior for ScenarioUsers<'_> {
-    fn has_lanes(&self) -> bool {
+    fn has_strands(&self) -> bool {
         self.steps.scenario.program.has_parallel_steps()
     }
 
@@ -71,26 +71,26 @@ impl Behavior for ScenarioUsers<'_> {
         self.users[turn.user as usize].begin(self.steps, turn)
     }
 
-    fn origin(&self, user: u32, lane: usize) -> Option<usize> {
-        let written = self.users[user as usize].iteration.origins[lane];
-        self.steps.origin(self.step(user, lane), written)
+    fn origin(&self, user: u32, strand: usize) -> Option<usize> {
+        let written = self.users[user as usize].iteration.origins[strand];
+        self.steps.origin(self.step(user, strand), written)
     }
 
-    fn max_redirects(&self, user: u32, lane: usize) -> Option<u8> {
-        self.steps.max_redirects(self.step(user, lane))
+    fn max_redirects(&self, user: u32, strand: usize) -> Option<u8> {
+        self.steps.max_redirects(self.step(user, strand))
     }
 
-    fn follows_url(&self, user: u32, lane: usize) -> bool {
-        self.steps.follows_url(self.step(user, lane))
+    fn follows_url(&self, user: u32, strand: usize) -> bool {
+        self.steps.follows_url(self.step(user, strand))
     }
 
-    fn stream_end(&self, user: u32, lane: usize) -> Option<tally_clients::StreamEnd> {
-        let step = self.step(user, lane);
+    fn stream_end(&self, user: u32, strand: usize) -> Option<tally_clients::StreamEnd> {
+        let step = self.step(user, strand);
         self.steps.scenario.steps[step].load.stream.clone()
     }
 
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) -> Vec<Bytes> {
-        self.users[turn.user as usize].write(self.steps, turn.lane, out)
+        self.users[turn.user as usize].write(self.steps, turn.strand, out)
     }
 
     fn has_websockets(&self) -> bool {
@@ -121,25 +121,25 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn fork(&mut self, user: u32) -> u32 {
-        std::mem::take(&mut self.users[user as usize].iteration.lanes_to_start)
+        std::mem::take(&mut self.users[user as usize].iteration.strands_to_start)
     }
 
-    fn on_redirect(&mut self, (user, lane): (u32, usize), hop: Hop<'_>) {
+    fn on_redirect(&mut self, (user, strand): (u32, usize), hop: Hop<'_>) {
         let user = &mut self.users[user as usize];
         self.steps
-            .on_redirect(user.iteration.step(lane), &mut user.session, hop);
+            .on_redirect(user.iteration.step(strand), &mut user.session, hop);
     }
 
     fn observe(
         &mut self,
-        (user, lane): (u32, usize),
+        (user, strand): (u32, usize),
         request: &[u8],
         exchange: &Exchange,
         partial: Option<&Response>,
     ) {
         let user = &mut self.users[user as usize];
         self.steps.observe(
-            user.iteration.step(lane),
+            user.iteration.step(strand),
             &mut user.session,
             request,
             exchange,
@@ -150,7 +150,7 @@ impl Behavior for ScenarioUsers<'_> {
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next) {
         let steps = self.steps;
         let user = &mut self.users[turn.user as usize];
-        let step = user.iteration.step(turn.lane);
+        let step = user.iteration.step(turn.strand);
         let sent = &exchange.sent;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
         user.note_websocket(steps, step, exchange, &mut done);
@@ -161,7 +161,7 @@ impl Behavior for ScenarioUsers<'_> {
             Next::End(Some(PAUSE_AFTER_STUCK))
         } else {
             user.note_effect(steps, turn, exchange, &mut done);
-            let next = user.next(steps, turn.lane, exchange, &mut done, is_complete, self.think);
+            let next = user.next(steps, turn.strand, exchange, &mut done, is_complete, self.think);
             user.time_groups(steps, step, is_complete, sent, next);
             next
         };

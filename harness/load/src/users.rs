@@ -32,7 +32,7 @@ use crate::lane::Requests;
 use crate::outcome::Completed;
 use crate::overtime::Overtime;
 use crate::requests::{BoundLoad, RequestPosition};
-pub(crate) use behavior::{Behavior, LANES, Next, Start, Turn};
+pub(crate) use behavior::{Behavior, Next, STRANDS, Start, Turn};
 use outbox::Outbox;
 pub(crate) use single::Single;
 pub(crate) use status::{active, status};
@@ -101,8 +101,8 @@ struct Users<'a> {
     requests: &'a Requests<'a>,
     load: u16,
     bound: &'a BoundLoad,
-    /// The engine allows one request at a time for each id. So an id is a user's index followed by this many bits for its lane.
-    lane_bits: u32,
+    /// The engine allows one request at a time for each id. So an id is a user's index followed by this many bits for its strand.
+    strand_bits: u32,
     behavior: &'a mut dyn Behavior,
     outbox: &'a Outbox,
     think: Think,
@@ -162,8 +162,8 @@ impl<'a> Users<'a> {
             requests,
             load,
             bound,
-            lane_bits: if behavior.has_lanes() {
-                LANES.next_power_of_two().ilog2()
+            strand_bits: if behavior.has_strands() {
+                STRANDS.next_power_of_two().ilog2()
             } else {
                 0
             },
@@ -268,7 +268,7 @@ impl<'a> Users<'a> {
             self.behavior.leave(user);
         }
         if let Some(due) = due {
-            self.due_queue.push(Reverse((due, self.first_lane_id(user))));
+            self.due_queue.push(Reverse((due, self.first_strand_id(user))));
         }
     }
 
@@ -284,7 +284,7 @@ impl<'a> Users<'a> {
     /// Retires the users that are waiting to begin an iteration, after the last one has begun.
     fn retire_waiting_users(&mut self) {
         for Reverse((due, id)) in std::mem::take(&mut self.due_queue) {
-            let (user, _) = self.user_and_lane(id);
+            let (user, _) = self.user_and_strand(id);
             if self.users[user as usize].turn.is_some() {
                 self.due_queue.push(Reverse((due, id)));
             } else {
@@ -307,20 +307,23 @@ impl<'a> Users<'a> {
     /// Moves the requests for which the behavior has a new due time.
     fn reschedule(&mut self) {
         while let Some((user, due)) = self.behavior.reschedule() {
-            let id = self.first_lane_id(user);
+            let id = self.first_strand_id(user);
             self.due_queue.retain(|Reverse((_, other))| *other != id);
             self.due_queue.push(Reverse((due, id)));
         }
     }
 
-    /// The id of a user's lane 0.
-    const fn first_lane_id(&self, user: u32) -> u32 {
-        user << self.lane_bits
+    /// The id of a user's strand 0.
+    const fn first_strand_id(&self, user: u32) -> u32 {
+        user << self.strand_bits
     }
 
-    /// The user and the lane of an id.
-    const fn user_and_lane(&self, id: u32) -> (u32, usize) {
-        (id >> self.lane_bits, (id & ((1 << self.lane_bits) - 1)) as usize)
+    /// The user and the strand of an id.
+    const fn user_and_strand(&self, id: u32) -> (u32, usize) {
+        (
+            id >> self.strand_bits,
+            (id & ((1 << self.strand_bits) - 1)) as usize,
+        )
     }
 
     /// Takes the next request number beyond the schedule.
@@ -359,7 +362,7 @@ impl<'a> Users<'a> {
                 n: n as u32,
             },
             user,
-            lane: 0,
+            strand: 0,
             global_user: global_user as u32,
             due,
             is_first: true,
@@ -460,7 +463,7 @@ impl Script for Users<'_> {
         }
         let arrival = self
             .next_arrival()
-            .map(|(arrival, user)| (arrival.due, self.first_lane_id(user)));
+            .map(|(arrival, user)| (arrival.due, self.first_strand_id(user)));
         arrival.or_else(|| self.due_queue.peek().map(|Reverse(next)| *next))
     }
 
@@ -474,13 +477,13 @@ impl Script for Users<'_> {
             }
             self.set_next_arrival(self.iterations_begun + 1);
             self.due_queue
-                .push(Reverse((arrival.due, self.first_lane_id(user))));
+                .push(Reverse((arrival.due, self.first_strand_id(user))));
             (user, arrival.n.into(), arrival.due)
         } else {
             let Some(&Reverse((due, id))) = self.due_queue.peek() else {
                 return true;
             };
-            let (user, _) = self.user_and_lane(id);
+            let (user, _) = self.user_and_strand(id);
             let is_in_iteration = self.users[user as usize].turn.is_some();
             if is_in_iteration {
                 return true;
@@ -494,7 +497,7 @@ impl Script for Users<'_> {
                 self.due_queue.pop();
                 // Only a request can record the iteration, so it is sent by the end of the drain.
                 let due = due.saturating_add(pause).min(self.drain_end);
-                self.due_queue.push(Reverse((due, self.first_lane_id(user))));
+                self.due_queue.push(Reverse((due, self.first_strand_id(user))));
             }
             Start::Never(think) => {
                 self.due_queue.pop();
@@ -506,22 +509,22 @@ impl Script for Users<'_> {
     }
 
     fn origin(&self, id: u32) -> Option<usize> {
-        let (user, lane) = self.user_and_lane(id);
-        self.behavior.origin(user, lane)
+        let (user, strand) = self.user_and_strand(id);
+        self.behavior.origin(user, strand)
     }
 
     fn max_redirects(&self, id: u32) -> Option<u8> {
-        let (user, lane) = self.user_and_lane(id);
-        self.behavior.max_redirects(user, lane)
+        let (user, strand) = self.user_and_strand(id);
+        self.behavior.max_redirects(user, strand)
     }
 
     fn follows_url(&self, id: u32) -> bool {
-        let (user, lane) = self.user_and_lane(id);
-        self.behavior.follows_url(user, lane)
+        let (user, strand) = self.user_and_strand(id);
+        self.behavior.follows_url(user, strand)
     }
 
     fn connection_owner(&self, id: u32) -> u32 {
-        id >> self.lane_bits
+        id >> self.strand_bits
     }
 
     fn take_departed(&mut self) -> Option<u32> {
@@ -530,7 +533,7 @@ impl Script for Users<'_> {
 
     fn client(&self, id: u32) -> u64 {
         let share = self.requests.share;
-        let user = id >> self.lane_bits;
+        let user = id >> self.strand_bits;
         if !self.is_open_loop {
             // Consecutive numbers from a random start, which is halved so that the sum cannot overflow.
             return self.seed / 2 + share.nth(user.into());
@@ -556,13 +559,13 @@ impl Script for Users<'_> {
         let Some(Reverse((due, id))) = self.due_queue.pop() else {
             unreachable!("`peek` showed a request")
         };
-        let (user, lane) = self.user_and_lane(id);
+        let (user, strand) = self.user_and_strand(id);
         let state = &mut self.users[user as usize];
         let Some(mut turn) = state.turn else {
             unreachable!("its iteration has begun")
         };
         turn.due = due;
-        turn.lane = lane;
+        turn.strand = strand;
         turn.is_first = std::mem::take(&mut state.is_first_request_pending);
         if !turn.is_first {
             turn.position.n = self.take_request_number() as u32;
@@ -573,17 +576,17 @@ impl Script for Users<'_> {
         if self.requests.loads.trace.is_some() || self.requests.loads.observer.is_some() {
             bytes.extend(std::mem::take(&mut upload).concat());
         }
-        if self.lane_bits > 0 {
+        if self.strand_bits > 0 {
             self.due_queue
-                .extend((1..=self.behavior.fork(user)).map(|lane| Reverse((due, id + lane))));
+                .extend((1..=self.behavior.fork(user)).map(|strand| Reverse((due, id + strand))));
         }
         self.reschedule();
         (turn.position.n.into(), upload)
     }
 
     fn stream_end(&self, id: u32) -> Option<tally_clients::StreamEnd> {
-        let (user, lane) = self.user_and_lane(id);
-        self.behavior.stream_end(user, lane)
+        let (user, strand) = self.user_and_strand(id);
+        self.behavior.stream_end(user, strand)
     }
 
     fn has_websockets(&self) -> bool {
@@ -591,11 +594,11 @@ impl Script for Users<'_> {
     }
 
     fn websocket(&mut self, id: u32) -> Option<&mut tally_clients::WebSocket> {
-        self.behavior.websocket(id >> self.lane_bits)
+        self.behavior.websocket(id >> self.strand_bits)
     }
 
     fn is_awaited(&self, id: u32, message: &Response) -> bool {
-        self.behavior.is_awaited(id >> self.lane_bits, message)
+        self.behavior.is_awaited(id >> self.strand_bits, message)
     }
 
     fn on_partial(&mut self, id: u32, response: Response) {
@@ -603,18 +606,18 @@ impl Script for Users<'_> {
     }
 
     fn on_redirect(&mut self, id: u32, hop: Hop<'_>) {
-        self.behavior.on_redirect(self.user_and_lane(id), hop);
+        self.behavior.on_redirect(self.user_and_strand(id), hop);
     }
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
-        let (user, lane) = self.user_and_lane(id);
+        let (user, strand) = self.user_and_strand(id);
         let sent = &exchange.sent;
         let Some(mut turn) = self.users[user as usize].turn else {
             unreachable!("the user has a request in flight")
         };
-        if self.lane_bits > 0 {
-            // The stored turn is the one sent last, which may belong to another lane.
-            turn.lane = lane;
+        if self.strand_bits > 0 {
+            // The stored turn is the one sent last, which may belong to another strand.
+            turn.strand = strand;
             turn.position.n = exchange.sent.n as u32;
         }
 
@@ -627,7 +630,7 @@ impl Script for Users<'_> {
         }
         let partial = self.partial.remove(&id);
         self.behavior
-            .observe((user, lane), request, &exchange, partial.as_ref());
+            .observe((user, strand), request, &exchange, partial.as_ref());
         if let Some(bytes) = Unchecked::size(&exchange, self.bound).filter(|_| self.outbox.takes_unchecked())
             && let Some(cookies) = self.behavior.defer_checks(user)
         {
@@ -644,13 +647,13 @@ impl Script for Users<'_> {
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {
-            Next::AwaitOtherLanes => {}
+            Next::AwaitOtherStrands => {}
             Next::ParallelStep => self.due_queue.push(Reverse((sent.resolved_ns(), id))),
             Next::Step(think) | Next::End(think) => {
                 let due = self.due_after(user, think, sent);
                 let has_more_steps = matches!(next, Next::Step(_));
                 if has_more_steps && due < self.drain_end {
-                    self.due_queue.push(Reverse((due, self.first_lane_id(user))));
+                    self.due_queue.push(Reverse((due, self.first_strand_id(user))));
                 } else {
                     let done = &mut completed.record.done;
                     let ending = self.behavior.ending(user, has_more_steps, done);

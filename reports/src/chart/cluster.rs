@@ -1,4 +1,4 @@
-//! A cluster over time: a lane for each node with its roles, faults and violations, for each link that a fault hit, and for the failovers.
+//! A cluster over time: a track for each node with its roles, faults and violations, for each link that a fault hit, and for the failovers.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ const SEVERAL_LEADERS: Style = Style::Series(3);
 const UNREACHABLE: Style = Style::Series(5);
 const FAILOVER: Style = Style::Series(6);
 const VIOLATION: Style = Style::Limit;
-/// The most lanes of nodes, and of links.
-const MAX_LANES: usize = 32;
+/// The most tracks of nodes, and of links.
+const MAX_TRACKS: usize = 32;
 /// Time is rounded to this many steps, which keeps the shortest bar visible and bounds the size of the drawing.
 const TIME_STEPS: f64 = 400.0;
 
-/// Collects lanes, and a legend of what they contain.
-struct Lanes {
+/// Collects tracks, and a legend of what they contain.
+struct Tracks {
     /// The length of the time axis in seconds.
     end: f64,
     rows: Vec<Row>,
@@ -32,13 +32,13 @@ struct Lanes {
     periods: Vec<Period>,
 }
 
-impl Lanes {
-    /// Adds a bar, in seconds, to the last lane if that is called `lane`, or else to a new lane. `meaning` is the text for the
+impl Tracks {
+    /// Adds a bar, in seconds, to the last track if that is called `track`, or else to a new track. `meaning` is the text for the
     /// legend and the pointer; an empty one adds neither.
-    fn add_bar(&mut self, lane: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
-        if self.rows.last().is_none_or(|row| row.name != lane) {
+    fn add_bar(&mut self, track: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
+        if self.rows.last().is_none_or(|row| row.name != track) {
             self.rows.push(Row {
-                name: lane.to_owned(),
+                name: track.to_owned(),
                 ..Row::default()
             });
         }
@@ -46,11 +46,11 @@ impl Lanes {
             self.legend.push(LegendEntry::filled(style, "area", meaning));
         }
         if !meaning.is_empty() {
-            self.periods.push((from, to, format!("{lane}: {meaning}")));
+            self.periods.push((from, to, format!("{track}: {meaning}")));
         }
         let step = self.end / TIME_STEPS;
-        let last_lane = self.rows.len() - 1;
-        let bars = &mut self.rows[last_lane].bars;
+        let last_track = self.rows.len() - 1;
+        let bars = &mut self.rows[last_track].bars;
         // If the new bar touches the latest one of its style, that one is extended instead.
         if let Some((latest_from, latest_to, _)) =
             bars.iter_mut().rfind(|(_, _, bar_style)| *bar_style == style)
@@ -62,41 +62,41 @@ impl Lanes {
         }
     }
 
-    /// Shades the whole length of `lane`, so that it shows even without other bars.
-    fn add_background(&mut self, lane: &str) {
-        self.add_bar(lane, (0.0, self.end), Style::Shaded, "");
+    /// Shades the whole length of `track`, so that it shows even without other bars.
+    fn add_background(&mut self, track: &str) {
+        self.add_bar(track, (0.0, self.end), Style::Shaded, "");
     }
 
-    fn add_period(&mut self, lane: &str, period: &RolePeriod, style: Style, meaning: &str) {
+    fn add_period(&mut self, track: &str, period: &RolePeriod, style: Style, meaning: &str) {
         self.add_bar(
-            lane,
+            track,
             (seconds(period.seen.at), period.until.map_or(self.end, seconds)),
             style,
             meaning,
         );
     }
 
-    fn add_fault(&mut self, lane: &str, fault: &FaultRecord) {
-        // The index only sets the label of the band, which a lane does not show.
+    fn add_fault(&mut self, track: &str, fault: &FaultRecord) {
+        // The index only sets the label of the band, which a track does not show.
         let band = Band::of(0, fault, self.end);
         if let Some(active) = band.active {
-            self.add_bar(lane, active, band.style(), &format!("fault: {}", fault.kind));
+            self.add_bar(track, active, band.style(), &format!("fault: {}", fault.kind));
         }
     }
 
-    /// Marks a period in the lane of `node`, or in a lane for all violations.
+    /// Marks a period in the track of `node`, or in a track for all violations.
     fn mark_violation(&mut self, node: Option<&str>, period: [u64; 2], meaning: &str) {
         let find = |name: &str| self.rows.iter().position(|row| row.name == name);
-        let lane = node
+        let track = node
             .and_then(find)
             .or_else(|| find("violations"))
             .unwrap_or(self.rows.len());
-        if lane == self.rows.len() {
+        if track == self.rows.len() {
             self.add_background("violations");
         }
         let [from, to] = period.map(|at| seconds(at).min(self.end));
-        self.rows[lane].bars.push((from, to, VIOLATION));
-        self.rows[lane].dots.extend([(from, VIOLATION), (to, VIOLATION)]);
+        self.rows[track].bars.push((from, to, VIOLATION));
+        self.rows[track].dots.extend([(from, VIOLATION), (to, VIOLATION)]);
         if self.legend.iter().all(|entry| entry.text != meaning) {
             self.legend
                 .insert(0, LegendEntry::filled(VIOLATION, "dot", meaning));
@@ -157,7 +157,7 @@ impl Lanes {
 
     /// The periods without a leader, and those with several.
     fn add_leadership(&mut self, cluster: &ClusterSummary) {
-        for (lane, leader_counts, style) in [
+        for (track, leader_counts, style) in [
             ("no leader", 0..1, NO_LEADER),
             ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
         ] {
@@ -166,25 +166,25 @@ impl Lanes {
                 .iter()
                 .filter(|period| period.is_leader && leader_counts.contains(&period.seen.holders.len()))
             {
-                self.add_period(lane, period, style, "");
+                self.add_period(track, period, style, "");
             }
         }
     }
 
     /// The times from each fault to a new leader and to the first write.
     fn add_failovers(&mut self, cluster: &ClusterSummary, faults: &[FaultRecord]) {
-        for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
+        for (index, track) in ["to new leader", "to first write"].into_iter().enumerate() {
             for failover in &cluster.failovers {
                 let effect = faults
                     .iter()
                     .find(|fault| fault.name == failover.fault)
                     .and_then(|fault| fault.effective.as_ref());
-                let times_by_lane = [failover.time_to_new_leader, failover.time_to_first_write];
+                let times_by_track = [failover.time_to_new_leader, failover.time_to_first_write];
                 if let Some(effect) = effect
-                    && let Some(took) = times_by_lane[index]
+                    && let Some(took) = times_by_track[index]
                 {
                     self.add_bar(
-                        lane,
+                        track,
                         (seconds(effect.at), seconds(effect.at + took)),
                         FAILOVER,
                         "time since the fault",
@@ -199,9 +199,9 @@ fn seconds(nanos: u64) -> f64 {
     nanos as f64 / 1e9
 }
 
-/// The faults on each link; both directions share a lane if a fault hit both.
+/// The faults on each link; both directions share a track if a fault hit both.
 fn faults_by_link(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
-    let mut lanes = BTreeMap::<_, Vec<_>>::new();
+    let mut tracks = BTreeMap::<_, Vec<_>>::new();
     for fault in faults {
         for link in &fault.scope.links {
             let is_mutual = fault
@@ -219,65 +219,65 @@ fn faults_by_link(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>>
                         .is_some_and(|(from_program, _)| from_program == *program)
                 });
                 let to = sibling.map_or(&link.to[..], |(_, number)| number);
-                lanes
+                tracks
                     .entry(format!("{}{arrow}{to}", link.from))
                     .or_default()
                     .push(fault);
             }
         }
     }
-    lanes
+    tracks
 }
 
-pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error> {
+pub(crate) fn tracks(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error> {
     let no_cluster = ClusterSummary::default();
     let faults = &trial.faults[..];
     let cluster = trial.summary.cluster.as_ref().unwrap_or(&no_cluster);
-    let mut lanes = Lanes {
+    let mut tracks = Tracks {
         end: time.end,
         rows: Vec::new(),
         legend: Vec::new(),
         periods: Vec::new(),
     };
 
-    for node in cluster.nodes.iter().take(MAX_LANES) {
-        lanes.add_node(node, cluster, faults);
+    for node in cluster.nodes.iter().take(MAX_TRACKS) {
+        tracks.add_node(node, cluster, faults);
     }
-    // Without nodes, each role that a fault hit gets a lane. Sorting keeps the bars of a lane together.
+    // Without nodes, each role that a fault hit gets a track. Sorting keeps the bars of a track together.
     if cluster.nodes.is_empty() {
         let mut by_victim = Vec::from_iter(faults);
         by_victim.sort_by_key(|fault| &fault.role);
         for fault in by_victim.into_iter().take(MAX_DATA_ROWS) {
-            lanes.add_fault(&fault.role, fault);
+            tracks.add_fault(&fault.role, fault);
         }
     }
 
     if let Some(correctness) = &trial.correctness {
-        lanes.mark_violations(correctness);
+        tracks.mark_violations(correctness);
     }
     let links = faults_by_link(faults);
-    for (link, faults) in links.iter().take(MAX_LANES) {
+    for (link, faults) in links.iter().take(MAX_TRACKS) {
         for fault in faults {
-            lanes.add_fault(link, fault);
+            tracks.add_fault(link, fault);
         }
     }
 
-    lanes.add_leadership(cluster);
-    lanes.add_failovers(cluster, faults);
+    tracks.add_leadership(cluster);
+    tracks.add_failovers(cluster, faults);
 
     let [wide_axis, narrow_axis] = [10, 4].map(|ticks| Axis::time(time.end, ticks));
     let panel = Rows {
-        rows: &lanes.rows,
+        rows: &tracks.rows,
         x: [&wide_axis, &narrow_axis],
         shaded: None,
         vertical_line: None,
     }
     .panel("")?
-    .with_pointer_notes(time.started, lanes.periods);
+    .with_pointer_notes(time.started, tracks.periods);
 
-    let mut description = "A lane for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
-    if cluster.nodes.len().max(links.len()) > MAX_LANES {
-        description += &format!(" The first {MAX_LANES} of each are shown.");
+    let mut description = "A track for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
+    if cluster.nodes.len().max(links.len()) > MAX_TRACKS {
+        description += &format!(" The first {MAX_TRACKS} of each are shown.");
     }
 
     let rows = cluster
@@ -294,7 +294,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         });
     let table = Table::new(["from", "role", "claimed by", "not responding"], rows).layout(Layout::Words);
     let note = (cluster.roles.len() > MAX_DATA_ROWS).then(|| "The rest is in roles.jsonl.".to_owned());
-    let chart = Chart::new("Nodes over time", description, vec![panel], lanes.legend);
+    let chart = Chart::new("Nodes over time", description, vec![panel], tracks.legend);
     Ok(if cluster.roles.is_empty() {
         chart
     } else {

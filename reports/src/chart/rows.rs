@@ -107,7 +107,7 @@ impl Rows<'_> {
                 chart.draw_series(row.bars.iter().filter_map(|(from, to, style)| {
                     let from = x.place(*from)?;
                     let to = x.place(*to)?;
-                    // A fault fills the whole lane, so that it shows behind other bars.
+                    // A fault fills the whole track, so that it shows behind other bars.
                     let half_height = if matches!(style, Style::Band(_)) {
                         0.48
                     } else {

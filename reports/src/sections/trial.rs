@@ -52,7 +52,7 @@ pub(super) const TOPICS: [(&str, Topic); 7] = [
 fn nodes(doc: &mut Document, &Shown { trial, .. }: &Shown<'_>) {
     if let Some(nodes) = &trial.summary.cluster {
         doc.section(Brief, "cluster", |doc| {
-            doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
+            doc.chart(|| chart::tracks(&Timeline::of(trial), trial));
             cluster::cluster(doc, nodes);
         });
     }
@@ -166,12 +166,12 @@ fn correctness(doc: &mut Document, shown: &Shown<'_>) {
     doc.section(Summary, "correctness", |doc| match &trial.correctness {
         Some(correctness) => {
             system.trial(doc, Slot::Correctness, trial);
-            // A cluster has these lanes in its own section.
+            // A cluster has these tracks in its own section.
             if trial.summary.cluster.is_none()
                 && !trial.faults.is_empty()
                 && !correctness.violations.is_empty()
             {
-                doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
+                doc.chart(|| chart::tracks(&Timeline::of(trial), trial));
             }
             evidence::gaps_and_violations(doc, correctness, &trial.faults, shown.is_featured);
         }

@@ -36,7 +36,7 @@ pub fn iterate_while(
         let turn = Turn {
             position,
             user: 0,
-            lane: 0,
+            strand: 0,
             global_user: 0,
             due: 0,
             is_first,
@@ -50,7 +50,7 @@ pub fn iterate_while(
         users.write(turn, &mut bytes);
         let exchange = send(position.n, &bytes);
         position.n += 1;
-        users.observe((turn.user, turn.lane), &bytes, &exchange, None);
+        users.observe((turn.user, turn.strand), &bytes, &exchange, None);
         let (completed, next) = users.complete(turn, &exchange);
         recorder.request(completed.position, completed.record);
 

@@ -20,7 +20,7 @@ use super::step::Steps;
 use super::websocket::SocketLife;
 use crate::jars::Jars;
 use crate::requests::{Session, Version};
-use crate::users::{LANES, Next, Start, Turn};
+use crate::users::{Next, STRANDS, Start, Turn};
 
 #[derive(Debug)]
 pub(super) struct User {
@@ -44,14 +44,14 @@ pub(super) struct Iteration {
     login: Option<Cursor>,
     /// Its place in the steps, once it has reached them.
     cursor: Option<Cursor>,
-    /// The current step of each lane.
-    lanes: [u16; LANES],
-    /// For each lane, the index of the server that its request goes to; `None` for the service under test.
-    pub(super) origins: [Option<usize>; LANES],
-    busy_lanes: u32,
-    /// How many of the busy lanes the scheduler has yet to start.
-    pub(super) lanes_to_start: u32,
-    /// The parallel steps that wait for a free lane.
+    /// The current step of each strand.
+    strands: [u16; STRANDS],
+    /// For each strand, the index of the server that its request goes to; `None` for the service under test.
+    pub(super) origins: [Option<usize>; STRANDS],
+    busy_strands: u32,
+    /// How many of the busy strands the scheduler has yet to start.
+    pub(super) strands_to_start: u32,
+    /// The parallel steps that wait for a free strand.
     waiting: Range<usize>,
     renewal: Renewal,
     /// The groups of steps that are being timed.
@@ -67,15 +67,15 @@ pub(super) struct Iteration {
 }
 
 impl Iteration {
-    pub(super) fn step(&self, lane: usize) -> usize {
-        self.lanes[lane].into()
+    pub(super) fn step(&self, strand: usize) -> usize {
+        self.strands[strand].into()
     }
 
-    fn assign_lanes(&mut self, mut steps: Range<usize>) {
-        self.busy_lanes = steps.len().min(LANES) as u32;
-        self.lanes_to_start = self.busy_lanes - 1;
-        for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
-            *lane = step as u16;
+    fn assign_strands(&mut self, mut steps: Range<usize>) {
+        self.busy_strands = steps.len().min(STRANDS) as u32;
+        self.strands_to_start = self.busy_strands - 1;
+        for (strand, step) in self.strands.iter_mut().zip(&mut steps) {
+            *strand = step as u16;
         }
         self.waiting = steps;
     }
@@ -130,7 +130,7 @@ impl User {
             Start::After(pauses.total.unwrap_or(0))
         } else if self.iteration.stuck_reason.is_some() {
             // Only a request can record the reason. It is left empty, and so is never sent.
-            self.iteration.lanes[0] = scenario.spec.login.end as u16;
+            self.iteration.strands[0] = scenario.spec.login.end as u16;
             Start::After(0)
         } else {
             Start::Never(
@@ -202,7 +202,7 @@ impl User {
         let iteration = &mut self.iteration;
         match stop {
             Stop::Send(range) => {
-                iteration.assign_lanes(range);
+                iteration.assign_strands(range);
                 return true;
             }
             Stop::End => {}
@@ -217,18 +217,18 @@ impl User {
         false
     }
 
-    /// Decides what follows the request of `lane`. `is_complete` says that the request succeeded with all its
+    /// Decides what follows the request of `strand`. `is_complete` says that the request succeeded with all its
     /// captures. `load_think` is the load's think time.
     pub(super) fn next(
         &mut self,
         steps: Steps<'_>,
-        lane: usize,
+        strand: usize,
         exchange: &Exchange,
         done: &mut Completion,
         is_complete: bool,
         load_think: Think,
     ) -> Next {
-        let step = self.iteration.step(lane);
+        let step = self.iteration.step(strand);
         let spec = &steps.scenario.spec.steps[step];
         let repeats = self.react_to_denial(steps, step, exchange, done);
         let iteration = &mut self.iteration;
@@ -239,11 +239,11 @@ impl User {
         }
 
         if let Some(waiting) = iteration.waiting.next() {
-            iteration.lanes[lane] = waiting as u16;
+            iteration.strands[strand] = waiting as u16;
             return Next::ParallelStep;
         }
-        iteration.busy_lanes -= 1;
-        let renews_login = iteration.busy_lanes == 0
+        iteration.busy_strands -= 1;
+        let renews_login = iteration.busy_strands == 0
             && !iteration.must_stop
             && iteration.login.is_none()
             && !self.is_logged_in;
@@ -258,8 +258,8 @@ impl User {
         } else {
             spec.think.unwrap_or(load_think)
         };
-        if iteration.busy_lanes > 0 {
-            return Next::AwaitOtherLanes;
+        if iteration.busy_strands > 0 {
+            return Next::AwaitOtherStrands;
         } else if iteration.must_stop {
             return self.end_early(steps, exchange, pause_after_failure);
         }
@@ -399,7 +399,7 @@ impl User {
         exchange: &Exchange,
         done: &mut Completion,
     ) {
-        let step = self.iteration.step(turn.lane);
+        let step = self.iteration.step(turn.strand);
         let scenario = steps.scenario;
         let effect = scenario.spec.steps[step].effect;
         if done.is_refused() || steps.load.read_backs.is_empty() {

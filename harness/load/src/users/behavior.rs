@@ -1,7 +1,6 @@
 //! What virtual users send, as their scheduler sees it.
 //!
-//! Here and in the scenario's modules, `lane` is no run of the load generator. It numbers the requests that a user has
-//! in flight at once, and is always 0 without parallel steps.
+//! A *strand* numbers the requests that a user has in flight at once. It is always 0 without parallel steps.
 
 use bytes::Bytes;
 use tally_clients::{Exchange, Hop, Response};
@@ -12,7 +11,7 @@ use crate::outcome::Completed;
 use crate::requests::RequestPosition;
 
 /// How many requests a user may have in flight: as many as a browser has connections to one server.
-pub(crate) const LANES: usize = 6;
+pub(crate) const STRANDS: usize = 6;
 
 /// One request of a user.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +21,7 @@ pub(crate) struct Turn {
     /// The index of the user in this process, dense from 0.
     pub(crate) user: u32,
     /// Which of the user's parallel requests it is; otherwise 0.
-    pub(crate) lane: usize,
+    pub(crate) strand: usize,
     /// The number of the user among those of all agents.
     pub(crate) global_user: u32,
     /// When the request is due, in nanoseconds since the start of the trial.
@@ -49,10 +48,10 @@ pub(crate) enum Next {
     Step(Option<Think>),
     /// The iteration is over.
     End(Option<Think>),
-    /// The same lane takes another of the parallel requests.
+    /// The same strand takes another of the parallel requests.
     ParallelStep,
-    /// Other lanes are still busy.
-    AwaitOtherLanes,
+    /// Other strands are still busy.
+    AwaitOtherStrands,
 }
 
 /// How an iteration ends that has no other request than `only`.
@@ -67,7 +66,7 @@ pub(super) fn ending_after(only: &Completion) -> Ending {
 /// What the users of one load send. It runs on the sending thread.
 pub(crate) trait Behavior: Send {
     /// Whether a user ever sends requests in parallel.
-    fn has_lanes(&self) -> bool {
+    fn has_strands(&self) -> bool {
         false
     }
 
@@ -79,23 +78,23 @@ pub(crate) trait Behavior: Send {
         Start::After(0)
     }
 
-    /// The index of the server that gets the current or next request of a lane; none for the target.
-    fn origin(&self, _user: u32, _lane: usize) -> Option<usize> {
+    /// The index of the server that gets the current or next request of a strand; none for the target.
+    fn origin(&self, _user: u32, _strand: usize) -> Option<usize> {
         None
     }
 
     /// See [`Script::follows_url`](tally_clients::Script::follows_url).
-    fn follows_url(&self, _user: u32, _lane: usize) -> bool {
+    fn follows_url(&self, _user: u32, _strand: usize) -> bool {
         false
     }
 
-    /// Where the response to the current request of a lane ends, if it is a stream of events.
-    fn stream_end(&self, _user: u32, _lane: usize) -> Option<tally_clients::StreamEnd> {
+    /// Where the response to the current request of a strand ends, if it is a stream of events.
+    fn stream_end(&self, _user: u32, _strand: usize) -> Option<tally_clients::StreamEnd> {
         None
     }
 
     /// See [`Script::max_redirects`](tally_clients::Script::max_redirects).
-    fn max_redirects(&self, _user: u32, _lane: usize) -> Option<u8> {
+    fn max_redirects(&self, _user: u32, _strand: usize) -> Option<u8> {
         None
     }
 
@@ -126,18 +125,18 @@ pub(crate) trait Behavior: Send {
     /// The user of a closed loop has finished, or waits for a later stage.
     fn leave(&mut self, _user: u32) {}
 
-    /// How many further lanes begin with the request that was just written.
+    /// How many further strands begin with the request that was just written.
     fn fork(&mut self, _user: u32) -> u32 {
         0
     }
 
-    /// Sees a redirect that the request of a user and lane follows.
-    fn on_redirect(&mut self, _user_and_lane: (u32, usize), _hop: Hop<'_>) {}
+    /// Sees a redirect that the request of a user and strand follows.
+    fn on_redirect(&mut self, _user_and_strand: (u32, usize), _hop: Hop<'_>) {}
 
-    /// Sees the last `request` that was sent for a user and lane. Without a response, `partial` is what had arrived of one.
+    /// Sees the last `request` that was sent for a user and strand. Without a response, `partial` is what had arrived of one.
     fn observe(
         &mut self,
-        _user_and_lane: (u32, usize),
+        _user_and_strand: (u32, usize),
         _request: &[u8],
         _exchange: &Exchange,
         _partial: Option<&Response>,

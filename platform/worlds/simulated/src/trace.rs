@@ -13,7 +13,7 @@ const LINES_MAX: usize = 2_000_000;
 /// The fingerprint so far.
 #[derive(Debug)]
 pub(crate) struct Trace {
-    lanes: [u64; 2],
+    halves: [u64; 2],
     lines: Option<Vec<String>>,
 }
 
@@ -21,14 +21,14 @@ impl Trace {
     pub(crate) fn new(keep_lines: bool) -> Self {
         Self {
             // Arbitrary non-zero start values: the first hexadecimal digits of the fraction of pi.
-            lanes: [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344],
+            halves: [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344],
             lines: keep_lines.then(Vec::new),
         }
     }
 
     /// Mixes in one word (multiply and rotate, as in FxHash, in two halves); not secure against deliberate collisions.
     pub(crate) fn mix(&mut self, word: u64) {
-        let [a, b] = &mut self.lanes;
+        let [a, b] = &mut self.halves;
         *a = (a.rotate_left(5) ^ word).wrapping_mul(0x517c_c1b7_2722_0a95);
         *b = (b.rotate_left(23) ^ *a).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
@@ -71,7 +71,7 @@ impl Trace {
 
     /// 32 hexadecimal digits.
     pub(crate) fn hash(&self) -> String {
-        format!("{:016x}{:016x}", self.lanes[0], self.lanes[1])
+        format!("{:016x}{:016x}", self.halves[0], self.halves[1])
     }
 
     /// Takes the lines so far.

@@ -1,4 +1,4 @@
-//! Operations as bars in the lanes of their clients, in front of the faults.
+//! Operations as bars in the tracks of their clients, in front of the faults.
 //!
 //! Operations take milliseconds and may be minutes apart, so events are evenly spaced in their order.
 
@@ -15,8 +15,8 @@ const BLAMED_OPERATION: Style = Style::Series(1);
 const MAX_LABEL_LINES: usize = 6;
 /// The most faults that are drawn.
 const MAX_FAULTS: usize = 8;
-/// Room above the lanes for the numbers of faults.
-const LANES_TOP: i32 = 18;
+/// Room above the tracks for the numbers of faults.
+const TRACKS_TOP: i32 = 18;
 
 struct Fault<'a> {
     /// Only its label and style are used, not its times.
@@ -28,8 +28,8 @@ struct Fault<'a> {
 }
 
 struct Layout<'a> {
-    /// Lanes in the order of their first operations.
-    lanes: Vec<Vec<&'a Step>>,
+    /// Tracks in the order of their first operations.
+    tracks: Vec<Vec<&'a Step>>,
     /// The operation whose result is impossible.
     blamed: Option<&'a Step>,
     faults: Vec<Fault<'a>>,
@@ -44,15 +44,15 @@ fn client(step: &Step) -> Option<u64> {
 
 pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) -> Result<Chart, Error> {
     let steps = &violation.evidence;
-    let mut lanes = Vec::<Vec<&Step>>::new();
+    let mut tracks = Vec::<Vec<&Step>>::new();
     for step in steps {
-        // An operation without a client gets a lane of its own.
-        match lanes
+        // An operation without a client gets a track of its own.
+        match tracks
             .iter_mut()
-            .find(|lane| client(step).is_some() && client(lane[0]) == client(step))
+            .find(|track| client(step).is_some() && client(track[0]) == client(step))
         {
-            Some(lane) => lane.push(step),
-            None => lanes.push(vec![step]),
+            Some(track) => track.push(step),
+            None => tracks.push(vec![step]),
         }
     }
 
@@ -102,7 +102,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
 
     let blamed = steps.iter().rfind(|step| Some(step.op) == violation.request);
     let layout = Layout {
-        lanes,
+        tracks,
         blamed,
         faults,
         events,
@@ -148,8 +148,8 @@ impl Layout<'_> {
     }
 
     fn draw(&self, width: i32) -> Drawing {
-        // Lanes of a consistency model have a name, which needs room.
-        let left_margin = if self.lanes.iter().any(|lane| lane[0].model.is_some()) {
+        // Tracks of a consistency model have a name, which needs room.
+        let left_margin = if self.tracks.iter().any(|track| track[0].model.is_some()) {
             76
         } else {
             4
@@ -162,15 +162,15 @@ impl Layout<'_> {
         };
 
         let mut foreground = Svg::default();
-        let mut y = LANES_TOP;
-        for lane in &self.lanes {
+        let mut y = TRACKS_TOP;
+        for track in &self.tracks {
             foreground.path("s-g", &format!("M0 {y}H{width}"));
-            if let Some(client) = client(lane[0]) {
+            if let Some(client) = client(track[0]) {
                 foreground.text("f-t", 0, y + LINE_HEIGHT, &format!("client {client}"));
-            } else if lane[0].model.is_some() {
+            } else if track[0].model.is_some() {
                 foreground.text("f-t", 0, y + LINE_HEIGHT, "final read");
             }
-            for step in lane {
+            for step in track {
                 let from = x_of(step.sent.or(step.done).unwrap_or(0));
                 // An operation that never completed runs to the right edge.
                 let to = x_of(step.done.unwrap_or(u64::MAX));
@@ -206,22 +206,22 @@ impl Layout<'_> {
             svg.rect(
                 &fault.band.style().fill_class(),
                 from,
-                LANES_TOP,
+                TRACKS_TOP,
                 (x_of(fault.to) - from).max(4),
-                y - LANES_TOP,
+                y - TRACKS_TOP,
             );
-            svg.path("s-edge", &format!("M{from} {LANES_TOP}V{y}"));
+            svg.path("s-edge", &format!("M{from} {TRACKS_TOP}V{y}"));
             let label_width = (fault.band.label.len() as i32 + 1) * CHAR_WIDTH;
             let label_x = from.max(next_free_x).min(width - label_width);
             next_free_x = label_x + label_width;
-            svg.text("f-t", label_x, LANES_TOP - 5, &fault.band.label);
+            svg.text("f-t", label_x, TRACKS_TOP - 5, &fault.band.label);
         }
 
         // The time axis: a grid line for each event, and a label where there is room.
         svg.path("s-a", &format!("M0 {y}H{width}"));
         next_free_x = 0;
         for at in &self.events {
-            svg.path("s-g", &format!("M{} {LANES_TOP}V{y}", x_of(*at)));
+            svg.path("s-g", &format!("M{} {TRACKS_TOP}V{y}", x_of(*at)));
             let label = self.clock.show(*at);
             let half_width = label.len() as i32 * CHAR_WIDTH / 2;
             if x_of(*at) - half_width >= next_free_x && x_of(*at) + half_width <= width {

@@ -40,24 +40,24 @@ impl Renewal {
 }
 
 impl User {
-    /// Appends the request of `lane` to `out`, and returns its upload. A repeated request keeps its values.
+    /// Appends the request of `strand` to `out`, and returns its upload. A repeated request keeps its values.
     pub(in crate::scenario) fn write(
         &mut self,
         steps: Steps<'_>,
-        lane: usize,
+        strand: usize,
         out: &mut Vec<u8>,
     ) -> Vec<Bytes> {
         let Self {
             session, iteration, ..
         } = self;
-        let step = iteration.step(lane);
+        let step = iteration.step(strand);
         if !iteration.renewal.sends_again(step) {
             steps.assign(&steps.scenario.steps[step].set, session);
         }
         steps.prepare_websocket(step, session);
         let mut upload = Vec::new();
         if iteration.stuck_reason.is_none() {
-            (iteration.origins[lane], upload) = steps.write_sharing(step, session, out);
+            (iteration.origins[strand], upload) = steps.write_sharing(step, session, out);
         }
         upload
     }
