@@ -21,8 +21,7 @@
 //!
 //! To *fold* a result is to record it in its request, which may make further tasks ready or complete the answer.
 //!
-//! A *set* is a worker with the replicas that certify its results, and a *layer* is a pool of sets for one kind of
-//! task. "The report" is the design that the platform implements (docs/report-map.md), not the periodic load report.
+//! "The report" means the original design, not the periodic load report.
 
 mod answer;
 mod dispatch;
@@ -395,7 +394,7 @@ impl Scheduler {
         let mut worked = done.worked;
         if done.job.runs_module() {
             self.call_durations
-                .record(turns::Lane::of(&done.job), done.worked);
+                .record(turns::TaskClass::of(&done.job), done.worked);
             // Scaling policies measure work in slot time. `CALLS_PER_MODULE` calls fill a member, so each one counts
             // for that share of all its slots.
             worked = worked.saturating_mul(self.config.slots) / CALLS_PER_MODULE as u32;
