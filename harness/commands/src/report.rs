@@ -144,7 +144,7 @@ fn with_histograms(run: &RunReader, report: RunReport) -> Result<MeasuredRun, Er
 fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), Error> {
     let run = RunReader::open(&global.runs_dir, wanted)?;
     let report = match (run.document(Document::Results), run.record().status) {
-        (Err(_), RunStatus::Running) => return Err(Error::Running(run.id().to_string())),
+        (Err(_), RunStatus::Running) => return Err(Error::Running(run.id().clone())),
         (Err(_), RunStatus::Crashed) => {
             output.note(&match run.write_failure() {
                 Some(failure) => format!(
