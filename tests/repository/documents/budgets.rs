@@ -4,12 +4,12 @@ use super::{files, has_extension, read};
 
 /// The start of the paths of each part, and its budget. The first match counts.
 const BUDGETS: [(&str, usize); 6] = [
-    ("docs/guides/", 17_500),
-    ("docs/reference/", 14_400),
-    ("docs/platform/", 9_800),
-    ("docs/benchmarks/", 2_000),
-    ("docs/internals/", 1_400),
-    ("docs/", 4_900),
+    ("docs/guides/", 17_150),
+    ("docs/reference/", 14_170),
+    ("docs/platform/", 9_500),
+    ("docs/benchmarks/", 2_035),
+    ("docs/internals/", 1_290),
+    ("docs/", 5_750),
 ];
 
 /// The words outside marks such as `<!-- generated -->` and `<!-- /generated -->`, between which a program writes.
