@@ -450,5 +450,5 @@ fault = [{ name = "full", kind = "disk-full", at = "1s", for = "2s" }]"#;
     };
 
     server("none").expect_of_run(0);
-    super::flow::says(&server("never-restarts").expect(1), "did not come back");
+    super::flow::says(&server("never-restarts").expect_of_run(1), "did not come back");
 }

@@ -79,7 +79,7 @@ fn a_driver_that_exits_is_started_again_and_fails_the_run_if_it_is_the_service()
         &sandbox,
         &(load("exit {{ n }}").replace("users = 1\nthink = '10ms'", "rate = '2/s'") + check),
     );
-    says(&done.expect(1), "exited 1 time(s), first with exit code 3");
+    says(&done.expect_of_run(1), "exited 1 time(s), first with exit code 3");
     let open = &requests(&sandbox, 0)[1].done;
     assert_eq!(
         (open.outcome, open.code.as_deref()),

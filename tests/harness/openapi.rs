@@ -180,7 +180,7 @@ fn a_read_that_never_works_fails_only_a_load_that_is_not_inferred() {
     );
     let stated = std::fs::read_to_string(sandbox.path("api.toml")).unwrap();
     sandbox.write("api.toml", &stated.replace("inferred = true", ""));
-    sandbox.tally(&["run", "api.toml"]).expect(1);
+    sandbox.tally(&["run", "api.toml"]).expect_of_run(1);
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn writes_that_fail_for_good_long_after_a_restart_are_no_pass() {
     }
     let _turn = service_turn();
     says(
-        &run(&Sandbox::new(), "20s", 7, "PUT", "").expect(1),
+        &run(&Sandbox::new(), "20s", 7, "PUT", "").expect_of_run(1),
         "beyond the deadline",
     );
     run(&Sandbox::new(), "6s", 0, "none", "").expect_of_run(0);
@@ -73,7 +73,7 @@ fn a_later_fault_without_effect_hides_no_outage() {
     let _turn = service_turn();
     let generous = "{ name = 'limit', kind = 'memory', limit = '8GiB', at = '5s', for = '100ms' }";
     let sandbox = Sandbox::new();
-    let done = run(&sandbox, "6s", 0, "PUT GET", generous).expect(1);
+    let done = run(&sandbox, "6s", 0, "PUT GET", generous).expect_of_run(1);
     says(&done, "outage beyond the deadline");
 
     // The errors come promptly, so not even a busy machine could explain them.

@@ -106,7 +106,7 @@ fn a_service_that_recovers_after_the_load_passes_and_no_figure_counts_the_overti
     for load in [PUT, scenario] {
         let sandbox = Sandbox::new();
         let late = "500 if is_restarted and age < 1.5 else 201";
-        run(&sandbox, late, load, "2s", CRASH).expect(0);
+        run(&sandbox, late, load, "2s", CRASH).expect_of_run(0);
 
         let (load, overtime, results) = record(&sandbox);
         assert!(overtime.iter().min() > load.iter().max());
@@ -117,7 +117,7 @@ fn a_service_that_recovers_after_the_load_passes_and_no_figure_counts_the_overti
         sandbox.tally(&["check", "latest"]).expect(0);
     }
     let sandbox = Sandbox::new();
-    run(&sandbox, "201", PUT, "1s", "").expect(0);
+    run(&sandbox, "201", PUT, "1s", "").expect_of_run(0);
     assert!(record(&sandbox).1.is_empty());
 }
 
@@ -130,7 +130,7 @@ fn a_service_that_comes_back_read_only_after_the_load_fails() {
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
     let slow_restart = "{ name = 'crash', kind = 'kill', at = '1s', for = '1s' }";
     let done = run(&sandbox, "500 if is_restarted else 201", PUT, "2s", slow_restart);
-    says(&done.expect(1), "outage beyond the deadline");
+    says(&done.expect_of_run(1), "outage beyond the deadline");
     let listed = sandbox.tally(&["run", "overtime.toml", "--dry-run"]).expect(0);
     says(&listed, "until 5 s past the deadline");
 }

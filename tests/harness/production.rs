@@ -100,7 +100,7 @@ fn a_fault_during_the_first_start_leaves_the_server_young() {
     // This crash keeps the page cache, so only the later power loss empties the version file.
     let kill =
         "[[fault]]\nname = 'early'\nkind = 'kill'\nduring = 'startup'\non = 'write'\nat = '0s'\nfor = '10ms'";
-    let done = lose_power("direct", kill).expect(1);
+    let done = lose_power("direct", kill).expect_of_run(1);
     assert!(
         words(&done).contains("the version file is damaged"),
         "{}",
@@ -136,7 +136,7 @@ fn writes_that_wait_for_a_dead_worker_are_not_called_lost() {
         return;
     }
     let _turn = service_turn();
-    let done = with_worker("goes-on", "", "1s").expect(1);
+    let done = with_worker("goes-on", "", "1s").expect_of_run(1);
     let text = words(&done);
     assert!(text.contains("`worker` ended by itself: exit code 7"), "{text}");
     assert!(
@@ -153,6 +153,6 @@ fn a_restart_policy_hides_neither_a_loss_nor_a_crash_loop() {
     }
     let _turn = service_turn();
     with_worker("drops", "restart = 'always'", "5s").expect(4);
-    let done = with_worker("fails", "restart = 'always'", "5s").expect(1);
+    let done = with_worker("fails", "restart = 'always'", "5s").expect_of_run(1);
     assert!(words(&done).contains("`worker` keeps exiting"), "{}", done.out);
 }

@@ -57,7 +57,7 @@ fn a_stream_that_does_not_reach_its_end_is_no_success() {
             &format!("request = '{path}'\nstream.{end}"),
             &["--once", "--set", "target.timeout=2s"],
         );
-        says(&done.expect(1), why);
+        says(&done.expect_of_run(1), why);
     }
 }
 
@@ -89,7 +89,7 @@ fn once_shows_what_had_arrived_by_the_timeout() {
 fn a_stream_without_events_has_waited_for_one() {
     let keys = "request = '/empty'\nstream.for = '200ms'\n[[expect]]\nthat = 'min(event_gap) >= 100ms'";
     says(
-        &load(keys, &[]).expect(1),
+        &load(keys, &[]).expect_of_run(1),
         "2 streams with 0 events; first event p95",
     );
 }

@@ -66,7 +66,7 @@ fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
             &script,
             &format!("ready_timeout = \"8s\"\n{}", fault(kind)),
         );
-        let done = sandbox.tally(&["run", &file]).expect(1);
+        let done = sandbox.tally(&["run", &file]).expect_of_run(1);
         assert_says(&done, "`service` did not come back after `hit`");
         assert_says(&done, "torn log");
         assert_eq!(kept_log(&sandbox).as_deref(), Some("entry\n"), "{kind}");
@@ -90,7 +90,7 @@ fn a_program_that_stays_unresponsive_after_a_pause_fails() {
     );
     let more = format!("ready_timeout = \"8s\"\ntimeout = \"1s\"\n{}", fault("pause"));
     let file = experiment(&sandbox, "exec python3 server.py {{ port }}", &more);
-    let done = sandbox.tally(&["run", &file]).expect(1);
+    let done = sandbox.tally(&["run", &file]).expect_of_run(1);
     assert_says(&done, "did not come back after `hit`");
 }
 
@@ -198,7 +198,7 @@ fn a_server_without_reuseaddr_starts() {
         .expect_of_run(0);
     // Its own closed connections block its restart.
     let done = sandbox.tally(&["run", &experiment(&sandbox, &script, &fault("kill"))]);
-    assert_says(&done.expect(1), "must set SO_REUSEADDR");
+    assert_says(&done.expect_of_run(1), "must set SO_REUSEADDR");
 }
 
 #[test]

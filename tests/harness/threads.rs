@@ -94,7 +94,7 @@ fn large_responses_are_checked_like_small_ones() {
         let sandbox = Sandbox::new();
         let done = sandbox
             .tally(&["run", &sandbox.write("shop.toml", &text)])
-            .expect(1);
+            .expect_of_run(1);
         let said = done.out.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(
             said.contains("36 of 40 requests succeeded") && !said.contains("0123456789"),

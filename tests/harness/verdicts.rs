@@ -174,7 +174,7 @@ fn an_error_response_fails_a_check_about_the_status_and_no_other() {
             &format!("steps = [{{ name = 'pay', request = 'POST /pay', check = '{check}' }}]"),
         )
     };
-    let done = run(&sandbox, &pay("status == 200")).expect(1);
+    let done = run(&sandbox, &pay("status == 200")).expect_of_run(1);
     assert!(done.out.contains("5 failed a check"), "{}", done.out);
     sandbox.tally(&["check", "latest"]).expect(1);
     run(&sandbox, &pay("size == 0")).expect_of_run(0);
@@ -236,7 +236,7 @@ fn a_write_that_appears_late_fails_only_under_read_your_writes() {
         done.out
     );
     let strict = format!("{check}\nread_your_writes = true");
-    let done = run(&sandbox, &writes(&late(), &strict, "")).expect(1);
+    let done = run(&sandbox, &writes(&late(), &strict, "")).expect_of_run(1);
     assert!(done.out.contains("20 not visible at once"), "{}", done.out);
     run(
         &sandbox,
@@ -378,7 +378,7 @@ fn every_failure_has_a_counted_cause_in_the_terminal_the_page_and_the_json() {
     ];
     let done = sandbox
         .tally(&[&["load", url.as_str()][..], &flags].concat())
-        .expect(1);
+        .expect_of_run(1);
     let failures = trial(&sandbox)["summary"]["windows"][0]["failures"].take();
     let counted = |failure: &Value| {
         (
@@ -519,10 +519,10 @@ fn a_service_that_never_serves_again_fails_and_a_slow_one_is_awaited() {
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
     let kept = "check = [{ name = 'kept', when = 'after', request = 'GET /{{ n }}', that = 'status == 200' }]\n\
                 expect = [{ that = 'lost == 0' }]";
-    let done = restarts_broken(&sandbox, 3_600, kept).expect(1);
+    let done = restarts_broken(&sandbox, 3_600, kept).expect_of_run(1);
     assert!(done.out.contains("1 outage beyond the deadline"), "{}", done.out);
     sandbox.tally(&["check", "latest"]).expect(1);
-    restarts_broken(&sandbox, 4, kept).expect(0);
+    restarts_broken(&sandbox, 4, kept).expect_of_run(0);
 }
 
 #[test]

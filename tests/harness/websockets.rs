@@ -228,7 +228,7 @@ fn an_error_in_a_message_is_no_success() {
         format!("login.request = 'WS /'\nsteps = [{{ send = {body}, wait = \"json('$.id') == id\" }}]")
     };
     let standard = call("{ jsonrpc = '2.0', id = '{{ id }}', error.code = 1 }");
-    says(&steps(&standard, &[]).expect(1), "BODY_ERROR");
+    says(&steps(&standard, &[]).expect_of_run(1), "BODY_ERROR");
     let own = call("{ id = '{{ id }}', ok = false }");
     steps(&own, &[]).expect_of_run(0);
     // The connection stays open.
@@ -238,7 +238,7 @@ fn an_error_in_a_message_is_no_success() {
         "--set",
         "load.chat.users=1",
     ];
-    says(&steps(&own, &declared).expect(1), "1 of 5 requests");
+    says(&steps(&own, &declared).expect_of_run(1), "1 of 5 requests");
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn the_websocket_of_a_login_lasts_and_is_opened_again_when_it_has_ended() {
         "12 of 12 requests",
     );
     says(
-        &steps(&format!("{lasting}, {{ send = 'bye' }}]"), &[]).expect(1),
+        &steps(&format!("{lasting}, {{ send = 'bye' }}]"), &[]).expect_of_run(1),
         "8 of 12 requests",
     );
 }
