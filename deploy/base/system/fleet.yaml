@@ -45,6 +45,7 @@ spec:
         - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: grpc, containerPort: 7000}
+        - {name: announcements, containerPort: 7001, protocol: UDP}
         - {name: health, containerPort: 9090}
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
@@ -71,7 +72,7 @@ spec:
   selector: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: fleet}
   ports:
   - {name: grpc, port: 7000, targetPort: grpc}
-  - {name: announcements, port: 7001, protocol: UDP}
+  - {name: announcements, port: 7001, protocol: UDP, targetPort: announcements}
 ---
 apiVersion: v1
 kind: ServiceAccount
