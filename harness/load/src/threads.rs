@@ -3,7 +3,7 @@
 //! Each thread has its own connections and sends every n-th request, or has every n-th user. So the requests and their
 //! numbers do not depend on the number of threads.
 //!
-//! In a profile of the smallest HTTP/1.1 reply, a request costs a sending thread 9.4 µs, and all other threads 1.2 µs.
+//! In a profile of the smallest HTTP/1.1 reply, a request costs a sending thread 9.4 us, and all other threads 1.2 us.
 //! Records pass through one lock and one writer, so the history would be the limit from about eight threads on.
 
 use std::num::NonZero;
