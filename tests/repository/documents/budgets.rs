@@ -4,10 +4,10 @@ use super::{files, has_extension, read};
 
 /// The start of the paths of each part, and its budget. The first match counts.
 const BUDGETS: [(&str, usize); 6] = [
-    ("docs/guides/", 17_200),
-    ("docs/reference/", 14_250),
-    ("docs/platform/", 9_500),
-    ("docs/benchmarks/", 2_010),
+    ("docs/guides/", 17_170),
+    ("docs/reference/", 14_310),
+    ("docs/platform/", 9_490),
+    ("docs/benchmarks/", 1_990),
     ("docs/internals/", 1_290),
     ("docs/", 5_750),
 ];
