@@ -9,7 +9,7 @@ cache="${CI_CACHE:-$HOME/.cache/tally-ci}"
 export CI=true RUST_BACKTRACE=1 CARGO_INCREMENTAL=0 CARGO_NET_RETRY=5
 export CARGO_TERM_PROGRESS_WHEN=never CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_TARGET_DIR="${TALLY_CI_TARGET:-$cache/target}"
-export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin:$cache/tools/bin"
+export PATH="$cache/node/bin:$PATH:${CARGO_HOME:-$HOME/.cargo}/bin:$cache/tools/bin"
 # The tests start Python very often, and pyenv's shim takes several times as long to start as the interpreter behind it.
 if [[ $(command -v python3) == */shims/* ]]; then PATH="$(dirname "$(python3 -c 'import sys; print(sys.executable)')"):$PATH"; fi
 export TALLY_KIND_CACHE="$cache/kind-node" TALLY_APPS="${CI_CACHE:-$HOME/.cache}/tally-apps" TALLY_ZOO="${CI_CACHE:-$HOME/.cache}/tally-zoo"

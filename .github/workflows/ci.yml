@@ -48,7 +48,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The stages need root on Debian 12, with FUSE, namespaces and a Docker whose containers' processes they can see.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --cgroupns=host --shm-size=1g
       volumes:
         - /var/lib/docker
@@ -93,7 +93,7 @@ jobs:
   # Releases include this architecture, so it must not be compiled for the first time at a tag.
   arm64:
     runs-on: ubuntu-24.04-arm
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5

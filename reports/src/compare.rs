@@ -86,10 +86,7 @@ impl Comparison {
         let result = |(arm, trials): (&Arm, &Vec<_>)| arm_result(arm, trials, subject);
         let mut comparison = Self {
             schema_version: SCHEMA_VERSION,
-            name: runs()
-                .next()
-                .map(|run| run.report.name.clone())
-                .unwrap_or_default(),
+            name: runs().next().map_or_default(|run| run.report.name.clone()),
             title: title(&arms[0], &labels),
             verdict: None,
             sentences: Vec::new(),
@@ -192,7 +189,7 @@ fn trials_with_shared_plans<'a>(
             .collect()
     };
 
-    let mut shared_plans = trials_by_arm.first().map(plans).unwrap_or_default();
+    let mut shared_plans = trials_by_arm.first().map_or_default(plans);
     for trials in trials_by_arm.iter().skip(1) {
         shared_plans = shared_plans.intersection(&plans(trials)).cloned().collect();
     }

@@ -256,10 +256,8 @@ impl Comparison {
             &metric.name,
             metric.show_median(0),
             metric.show_median(arm),
-            difference
-                .map(|found| metric.show_difference(found))
-                .unwrap_or_default(),
-            difference.map(Difference::verdict_text).unwrap_or_default(),
+            difference.map_or_default(|found| metric.show_difference(found)),
+            difference.map_or_default(Difference::verdict_text),
         ])
     }
 

@@ -167,10 +167,7 @@ fn correctness(doc: &mut Document, findings: &Correctness, recovery: Option<Vec<
     let counts = of_successes.map(|kind| (kind.count, kind.name)).chain(late);
     if doc.shows(Detail::Summary) || findings.checkers.is_empty() {
         let line = findings.summary_line(violations, "that succeeded", counts);
-        let unread = findings
-            .unread_note()
-            .map(|note| format!(", {note}"))
-            .unwrap_or_default();
+        let unread = findings.unread_note().map_or_default(|note| format!(", {note}"));
         doc.paragraph(line.then(format!("{unread}; {} {FAILED_CHECK}", unit::count(failed_checks))));
     }
 

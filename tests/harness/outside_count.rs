@@ -513,7 +513,8 @@ fn further_loads_alone_and_in_pairs_agree_with_the_servers_log() {
     for seed in seeds() {
         let mut kinds = LOADS;
         kinds.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
-        for kinds in kinds.chunks(1).chain(kinds.chunks_exact(2)) {
+        let pairs = kinds.as_chunks::<2>().0.iter().map(|pair| &pair[..]);
+        for kinds in kinds.chunks(1).chain(pairs) {
             assert_figures(&run(seed, kinds, false), kinds);
         }
     }

@@ -88,7 +88,6 @@ fn serve(mut stream: TcpStream, published: &Mutex<Published>, defect: Defect) ->
     }
 }
 
-#[expect(clippy::result_large_err, reason = "the callback of `tungstenite` returns it")]
 fn talk(stream: TcpStream, listens: bool, published: &Mutex<Published>, defect: Defect) -> Option<()> {
     let admit = |request: &Request, mut response: Response| {
         if request.uri() == "/private"
@@ -146,8 +145,7 @@ fn talk(stream: TcpStream, listens: bool, published: &Mutex<Published>, defect: 
             .unwrap()
             .messages
             .get(next..)
-            .map(<[_]>::to_vec)
-            .unwrap_or_default();
+            .map_or_default(<[_]>::to_vec);
         for message in messages.iter().rev().skip(1).rev().filter(|_| listens) {
             socket.send(Message::text(message)).ok()?;
             next += 1;

@@ -216,7 +216,7 @@ fn every_protocol_certifies_results_and_failures() {
         sandbox.write("answer.json", &failure.out);
         sandbox.tally(&["verify", "answer.json"]).expect(0);
         let longest = "\u{1}".repeat(16 << 10);
-        assert!(call(&sandbox, "echo", &longest).text() == longest);
+        assert_eq!(call(&sandbox, "echo", &longest).text(), longest);
 
         let answer = sandbox
             .tally(&["calc", r#"(echo("0.5") + echo(1+2)) / 2"#, "--json"])

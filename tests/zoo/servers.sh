@@ -3,7 +3,7 @@
 
 apps="$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)/apps"
 zoo="${TALLY_ZOO:-$HOME/.cache/tally-zoo}"
-export PATH="$zoo/k6/bin:$zoo/debian/usr/bin:$zoo/debian/usr/sbin:$PATH:/usr/sbin"
+export PATH="$zoo/k6/bin:$zoo/nodejs/bin:$zoo/debian/usr/bin:$zoo/debian/usr/sbin:$PATH:/usr/sbin"
 export LD_LIBRARY_PATH="$zoo/debian/usr/lib/$HOSTTYPE-linux-gnu${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
 export NODE_PATH="$zoo/node/node_modules" PYTHONDONTWRITEBYTECODE=1
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ZOO = Path(os.environ.get("TALLY_ZOO", Path.home() / ".cache/tally-zoo"))
+os.environ["PATH"] = f"{ZOO}/nodejs/bin:{os.environ['PATH']}"
 NODE = ["node", str(HERE / "apps/chat.js"), "{{ port }}"]
 PYTHON = [f"{ZOO}/python/bin/python", "-B", str(HERE / "apps/chat.py"), "{{ port }}"]
 CHAT = """version = 1

@@ -10,6 +10,7 @@ from pathlib import Path
 
 APPS = Path(__file__).resolve().parent / "apps"
 ZOO = Path(os.environ.get("TALLY_ZOO", Path.home() / ".cache/tally-zoo"))
+os.environ["PATH"] = f"{ZOO}/nodejs/bin:{os.environ['PATH']}"
 UVICORN = [f"{ZOO}/python/bin/python", "-B", "-m", "uvicorn", "--app-dir", str(APPS), "--port", "{{ port }}"]
 PYTHON = f"command = {json.dumps([*UVICORN, 'events:app'])}"
 NODE = f"command = {json.dumps(['node', str(APPS / 'events.js'), '{{ port }}'])}\nhttp = '2'"

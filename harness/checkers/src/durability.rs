@@ -356,7 +356,7 @@ impl Durability {
             .suspects
             .iter()
             .find(|(_, index)| Some(**index) == read.fault_set_index);
-        found.map(|(names, _)| names.clone()).unwrap_or_default()
+        found.map_or_default(|(names, _)| names.clone())
     }
 
     fn observe_read_back(&mut self, read: &ReadBack) {

@@ -91,7 +91,7 @@ impl Limits {
         } = &*self.shared;
         let spend = |until: u64| Some(until.max(at).saturating_add(*interval_ns));
         // The closure always gives a value.
-        let _ = spent_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
+        let _ = spent_until.try_update(Ordering::Relaxed, Ordering::Relaxed, spend);
     }
 
     /// The monotonic time from which a request of this priority may be sent.

@@ -83,7 +83,7 @@ impl Watch {
         let unless_over = |old_due| (old_due != RUN_OVER).then_some(new_due);
         let Ok(old_due) = self
             .due
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, unless_over)
+            .try_update(Ordering::AcqRel, Ordering::Acquire, unless_over)
         else {
             return;
         };

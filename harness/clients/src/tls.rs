@@ -263,6 +263,7 @@ type BuilderWithoutVerifier = rustls::ConfigBuilder<ClientConfig, rustls::WantsV
 type BuilderWithVerifier = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
 
 /// The cheapest key exchange first: later versions of the library prefer one that takes ten times as long.
+#[expect(deprecated, reason = "the other provider needs cmake and C++, see deny.toml")]
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = ring::default_provider();
     provider.kx_groups = vec![

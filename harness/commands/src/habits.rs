@@ -23,7 +23,7 @@ const FOREIGN_FLAG_TIPS: &[(&[&str], &str)] = &[
 /// Adds a tip to the error about a flag that `tally run` or `tally load` does not have.
 pub(crate) fn with_flag_hint(mut error: clap::Error) -> clap::Error {
     let [flag, usage] = [ContextKind::InvalidArg, ContextKind::Usage]
-        .map(|kind| error.get(kind).map(ToString::to_string).unwrap_or_default());
+        .map(|kind| error.get(kind).map_or_default(ToString::to_string));
     // The text begins with `Usage: tally COMMAND`.
     let sends_load = matches!(usage.split_whitespace().nth(2), Some("run" | "load"));
     if error.kind() == ErrorKind::UnknownArgument

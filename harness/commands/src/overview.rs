@@ -44,5 +44,5 @@ pub(crate) fn overview(cli: &Command) -> String {
 }
 
 fn description(command: &Command) -> String {
-    command.get_about().map(ToString::to_string).unwrap_or_default()
+    command.get_about().map_or_default(ToString::to_string)
 }

@@ -136,7 +136,7 @@ pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Ou
 /// The folder that an experiment's paths are relative to. Links are resolved now, because one such as `runs/orders/latest` may
 /// point elsewhere by the time the files are read.
 fn folder_of(file: &Path) -> PathBuf {
-    let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
+    let folder = file.parent().map_or_default(Path::to_path_buf);
     let absolute = std::path::absolute(&folder).ok();
     match folder.canonicalize() {
         Ok(resolved) if absolute.is_some_and(|absolute| absolute != resolved) => resolved,

@@ -148,7 +148,7 @@ impl Experiment {
                     When::Steady
                 },
                 selection: Selection {
-                    load: Some(limit.name).filter(|_| !is_only_limit),
+                    load: (!is_only_limit).then_some(limit.name),
                     ..Selection::default()
                 },
                 abort: false,

@@ -38,8 +38,7 @@ impl Plan {
             loads: Vec::with_capacity(experiment.loads.len()),
             schedule: experiment
                 .requested_service()
-                .map(|service| service_arrivals(experiment, service).into())
-                .unwrap_or_default(),
+                .map_or_default(|service| service_arrivals(experiment, service).into()),
             closed: Vec::new(),
             faults: fault::plan(
                 &experiment.faults,

@@ -227,9 +227,7 @@ fn write_timeline(
 
     let target = format.fault_target(experiment.service());
     for fault in &plan.faults {
-        let victims = target
-            .map(|target| target.describe(&fault.selector))
-            .unwrap_or_default();
+        let victims = target.map_or_default(|target| target.describe(&fault.selector));
         let what = format!("{}: {} {victims}", fault.name, fault.kind.name());
         let details = fault.kind.details();
         let line = if details.is_empty() {

@@ -112,10 +112,7 @@ fn what_does_not_fit_is_told_at_its_place() {
         assert_ne!(text, ORDERS, "{old}");
         let diagnostics = parse(&text, tally_faults::format()).unwrap_err();
         let found = diagnostics.iter().find(|problem| {
-            let span = problem
-                .span
-                .map(|span| &text[span.start..span.end])
-                .unwrap_or_default();
+            let span = problem.span.map_or_default(|span| &text[span.start..span.end]);
             span.starts_with(place) && problem.help.as_deref().unwrap_or_default().starts_with(help)
         });
         assert!(found.is_some(), "{new}: {diagnostics:#?}");

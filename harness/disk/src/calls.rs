@@ -10,12 +10,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    InitFlags, KernelConfig, LockOwner, Notifier, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
-    Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, KernelConfig, LockOwner, Mode, Notifier, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
+    ReplyXattr, Request, SecurityContext, SetAttr, TimeOrNow, WriteFlags, XattrFlags,
 };
-use rustix::fs::{FallocateFlags, FileType as Kind, XattrFlags};
 use tally_core::DiskCall;
 
 use crate::cache::evict;
@@ -75,6 +74,8 @@ impl Filesystem for Calls {
     fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // Otherwise the kernel asks for `security.capability` before every write. The mount is `nosuid`, so no file has privileges.
         let _before_linux_5_11 = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        // With asynchronous direct I/O, the kernel turns a short write into `EIO`.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -95,33 +96,25 @@ impl Filesystem for Calls {
         &self,
         _: &Request,
         number: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         _: bool,
         reply: ReplyAttr,
     ) {
-        let resized = size.map_or(Ok(()), |size| self.volume.truncate(number, size));
+        let resized = changes
+            .size
+            .map_or(Ok(()), |size| self.volume.truncate(number, size));
         let changed = resized.and_then(|()| {
             let mut tree = self.volume.tree();
             tree.join_transaction(number, MetadataChange::AttributesOnly)?;
             let inode = tree.inode(number)?;
             let old = inode.attributes;
             inode.attributes = FileAttr {
-                perm: mode.map_or(old.perm, |mode| (mode & 0o7777) as u16),
-                uid: uid.unwrap_or(old.uid),
-                gid: gid.unwrap_or(old.gid),
-                atime: atime.map_or(old.atime, system_time),
-                mtime: mtime.map_or(old.mtime, system_time),
+                perm: changes.mode.map_or(old.perm, |mode| mode.bits()),
+                uid: changes.uid.unwrap_or(old.uid),
+                gid: changes.gid.unwrap_or(old.gid),
+                atime: changes.atime.map_or(old.atime, system_time),
+                mtime: changes.mtime.map_or(old.mtime, system_time),
                 ..old
             };
             Ok(inode.stat())
@@ -141,22 +134,25 @@ impl Filesystem for Calls {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         _: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let kind = match Kind::from_raw_mode(mode) {
-            Kind::RegularFile => FileType::RegularFile,
-            Kind::Fifo => FileType::NamedPipe,
-            Kind::Socket => FileType::Socket,
-            _ => return reply.error(Errno::EPERM),
-        };
+        if !matches!(
+            kind,
+            FileType::RegularFile | FileType::NamedPipe | FileType::Socket
+        ) {
+            return reply.error(Errno::EPERM);
+        }
         reply_with_entry(
             reply,
-            self.volume
-                .add_entry(parent, name, |tree| Ok(tree.new_inode(kind, mode, owner))),
+            self.volume.add_entry(parent, name, |tree| {
+                Ok(tree.new_inode(kind, mode.bits().into(), owner))
+            }),
         );
     }
 
@@ -165,9 +161,10 @@ impl Filesystem for Calls {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: Mode,
+        _: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         reply_with_entry(
@@ -175,7 +172,7 @@ impl Filesystem for Calls {
             // Unlike an empty file, a directory needs a block.
             self.volume.health.before_write().and_then(|()| {
                 self.volume.add_entry(parent, name, |tree| {
-                    Ok(tree.new_inode(FileType::Directory, mode, owner))
+                    Ok(tree.new_inode(FileType::Directory, mode.bits().into(), owner))
                 })
             }),
         );
@@ -188,6 +185,7 @@ impl Filesystem for Calls {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let attributes = self.volume.add_entry(parent, name, |tree| {
@@ -210,18 +208,18 @@ impl Filesystem for Calls {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        _: i32,
+        mode: Mode,
+        _: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let kind = FileType::RegularFile;
-        match self
-            .volume
-            .add_entry(parent, name, |tree| Ok(tree.new_inode(kind, mode, owner)))
-        {
+        match self.volume.add_entry(parent, name, |tree| {
+            Ok(tree.new_inode(kind, mode.bits().into(), owner))
+        }) {
             Ok(attributes) => {
                 // Handles only serve to track sync errors. Without that tracking, any handle will do.
                 let handle = self
@@ -370,19 +368,20 @@ impl Filesystem for Calls {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let mode = FallocateFlags::from_bits_retain(mode as u32);
-        let min_length = if mode.contains(FallocateFlags::KEEP_SIZE) {
+        let min_length = if mode.contains(FallocateFlags::FALLOC_FL_KEEP_SIZE) {
             0
         } else {
             offset + length
         };
         let punch = || self.volume.change(number, Change::Punch { offset, length }, None);
-        let result = match mode - FallocateFlags::KEEP_SIZE {
-            FallocateFlags::PUNCH_HOLE => punch(),
-            FallocateFlags::ZERO_RANGE => self.volume.allocate(number, min_length).and_then(|()| punch()),
+        let result = match mode - FallocateFlags::FALLOC_FL_KEEP_SIZE {
+            FallocateFlags::FALLOC_FL_PUNCH_HOLE => punch(),
+            FallocateFlags::FALLOC_FL_ZERO_RANGE => {
+                self.volume.allocate(number, min_length).and_then(|()| punch())
+            }
             mode if mode.is_empty() => self.volume.allocate(number, min_length),
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
@@ -395,11 +394,11 @@ impl Filesystem for Calls {
         number: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        let flags = XattrFlags::from_bits_retain(flags as u32);
         let tree = self
             .volume
             .health

@@ -18,6 +18,7 @@ fn owner(metadata: &Metadata) -> Owner {
     Owner {
         uid: metadata.uid(),
         gid: metadata.gid(),
+        supplementary_gid: None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use rustix::fs::{XattrFlags, lgetxattr, llistxattr, lsetxattr};
+use fuser::XattrFlags;
+use rustix::fs::{lgetxattr, llistxattr, lsetxattr};
 use rustix::io::Errno;
 
 /// Linux's limit for one value and for the list of names (xattr(7)).
@@ -33,10 +34,10 @@ impl Xattrs {
             return Err(Errno::OPNOTSUPP.into());
         }
         let exists = self.0.contains_key(name);
-        if exists && flags.contains(XattrFlags::CREATE) {
+        if exists && flags.contains(XattrFlags::XATTR_CREATE) {
             return Err(Errno::EXIST.into());
         }
-        if !exists && flags.contains(XattrFlags::REPLACE) {
+        if !exists && flags.contains(XattrFlags::XATTR_REPLACE) {
             return Err(Errno::NODATA.into());
         }
         if !exists && self.list().len() + name.len() >= MAX_BYTES {
@@ -69,7 +70,7 @@ impl Xattrs {
     /// Copies them to a file on the real disk, as far as that supports them.
     pub(crate) fn write(&self, path: &Path) {
         for (name, value) in &self.0 {
-            let _unsupported = lsetxattr(path, &name[..], value, XattrFlags::empty());
+            let _unsupported = lsetxattr(path, &name[..], value, rustix::fs::XattrFlags::empty());
         }
     }
 }

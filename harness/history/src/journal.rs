@@ -72,7 +72,9 @@ impl<'a> Entry<'a> {
 /// Reads a time in the form of RFC 3339. None before 1970, since Docker writes the year 1 for "never".
 pub fn parse_time(text: &str) -> Option<SystemTime> {
     let time: jiff::Timestamp = text.parse().ok()?;
-    (time > jiff::Timestamp::UNIX_EPOCH).then(|| time.into())
+    SystemTime::try_from(time)
+        .ok()
+        .filter(|time| *time > SystemTime::UNIX_EPOCH)
 }
 
 /// `2026-01-01T10:15:00.250000Z`.

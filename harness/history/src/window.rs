@@ -268,9 +268,7 @@ mod tests {
 
     fn spans(windows: &[(String, Vec<Window>)], name: &str) -> Vec<(u64, u64)> {
         let found = windows.iter().find(|(known, _)| known == name);
-        found
-            .map(|(_, spans)| spans.iter().map(|w| (w.from, w.to)).collect())
-            .unwrap_or_default()
+        found.map_or_default(|(_, spans)| spans.iter().map(|w| (w.from, w.to)).collect())
     }
 
     /// Two faults cut a trial into before, during and after, and the steady rest is exactly what they leave.

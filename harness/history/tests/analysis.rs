@@ -185,7 +185,6 @@ fn rates(from: u64, requests: impl IntoIterator<Item = (u64, u64)>) -> [f64; 2] 
 }
 
 #[test]
-#[expect(clippy::float_cmp, reason = "the quotients are exact")]
 fn rates_are_per_second_of_the_window_and_goodput_counts_what_arrived_in_it() {
     assert_eq!(rates(0, [(0, 1_500); 4]), [2.0, 2.0], "four slow requests");
     assert_eq!(rates(0, [(0, 1); 4]), [2.0, 2.0], "four users who then think");

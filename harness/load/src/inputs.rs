@@ -289,7 +289,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
 fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Result<Vec<Request>, TrialError> {
     let file = service.file(path);
     let shown = path.display();
-    let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
+    let folder = file.parent().map_or_default(Path::to_path_buf);
     let read_body = |name: &str| {
         // vegeta looks from the working directory.
         let places = [folder.join(name), name.into()];

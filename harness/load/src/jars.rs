@@ -24,7 +24,7 @@ impl From<Vec<CookieJar>> for Jars {
 
 impl From<Jars> for Vec<CookieJar> {
     fn from(jars: Jars) -> Self {
-        jars.0.map(Arc::unwrap_or_clone).unwrap_or_default()
+        jars.0.map_or_default(Arc::unwrap_or_clone)
     }
 }
 

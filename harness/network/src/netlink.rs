@@ -4,7 +4,9 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 
-use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use netlink_packet_core::{
+    Emitable as _, NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+};
 use netlink_packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
@@ -36,7 +38,7 @@ impl Netlink {
         });
         let info = vec![
             LinkInfo::Kind(InfoKind::Veth),
-            LinkInfo::Data(InfoData::Veth(InfoVeth::Peer(peer))),
+            LinkInfo::Data(InfoData::Veth(vec![InfoVeth::Peer(peer)])),
         ];
         link.attributes
             .extend([LinkAttribute::Address(mac.into()), LinkAttribute::LinkInfo(info)]);
@@ -61,7 +63,7 @@ impl Netlink {
         let mut message = AddressMessage::default();
         message.header.family = family(address);
         message.header.prefix_len = prefix_length;
-        message.header.flags = AddressHeaderFlags::Nodad;
+        message.header.flags = AddressHeaderFlags::NoDad;
         message.header.index = name_to_index(&self.0, device)?;
         message.attributes = vec![
             AddressAttribute::Local(address),
@@ -130,16 +132,14 @@ impl Netlink {
     fn request(&self, what: &str, message: RouteNetlinkMessage, flags: u16) -> io::Result<()> {
         let mut message = NetlinkMessage::from(message);
         message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
-        message.finalize();
-        let mut request = vec![0; message.buffer_len()];
-        message.serialize(&mut request);
+        let mut request = Vec::new();
+        message.emit(&mut request).map_err(io::Error::other)?;
         send(&self.0, &request, SendFlags::empty())?;
         let mut reply = [0; 4096];
         let (length, _) = recv(&self.0, &mut reply, RecvFlags::empty())?;
         let reply = NetlinkMessage::<RouteNetlinkMessage>::deserialize(&reply[..length]);
         match reply.map_err(io::Error::other)?.payload {
-            // An error message without a code is the acknowledgement.
-            NetlinkPayload::Error(error) if error.code.is_some() => Err(io::Error::other(format!(
+            NetlinkPayload::Error(error) if !error.is_ack() => Err(io::Error::other(format!(
                 "the kernel cannot {what}: {}",
                 error.to_io()
             ))),

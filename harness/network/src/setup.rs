@@ -11,7 +11,7 @@ use std::os::fd::OwnedFd;
 
 use netlink_packet_route::AddressFamily::{Inet, Inet6};
 use netlink_packet_route::link::LinkFlags;
-use netlink_packet_route::rule::RuleAttribute::{DestinationPortRange, FwMark, Iifname, SourcePortRange};
+use netlink_packet_route::rule::RuleAttribute::{DestinationPortRange, FwMark, IifName, SourcePortRange};
 use netlink_packet_route::rule::RulePortRange;
 
 use crate::layout::{Layout, mac};
@@ -47,8 +47,8 @@ pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>
     set_sysctls(layout, node)?;
     netlink.bring_up(LOOPBACK, LinkFlags::empty())?;
     // The device that comes up last can send at once; the other must wait for the kernel to notice its carrier.
-    netlink.bring_up(SWITCH_DEVICE, LinkFlags::Noarp)?;
-    netlink.bring_up(NODE_DEVICE, LinkFlags::Noarp)?;
+    netlink.bring_up(SWITCH_DEVICE, LinkFlags::NoArp)?;
+    netlink.bring_up(NODE_DEVICE, LinkFlags::NoArp)?;
     route_ipv4(&netlink, layout, node)?;
     let mut switch_sockets = vec![sockets::open()?, wire::open_veth(SWITCH_DEVICE)?];
     // These two fail on a kernel without IPv6, or without policy routing for it.
@@ -106,13 +106,11 @@ fn set_sysctls(layout: &Layout, node: usize) -> io::Result<()> {
 /// Packets to 127.0.0.0/8 leave through the veth, except those of a node's connections to its own declared ports.
 fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()> {
     let (host, ephemeral) = (&layout.hosts[node], layout.ephemeral_ports(node));
-    let range = |ports: RangeInclusive<u16>| RulePortRange {
-        // The kernel refuses 65535 in a rule. Packets of that port go to the switch, which sends them back.
-        start: (*ports.start()).min(u16::MAX - 1),
-        end: (*ports.end()).min(u16::MAX - 1),
-    };
+    // The kernel refuses 65535 in a rule. Packets of that port go to the switch, which sends them back.
+    let capped = |port: &u16| (*port).min(u16::MAX - 1);
+    let range = |ports: RangeInclusive<u16>| RulePortRange::new(capped(ports.start()), capped(ports.end()));
     // In a rule, `iif lo` selects the packets that this node itself sends.
-    let outgoing = || Iifname(LOOPBACK.to_owned());
+    let outgoing = || IifName(LOOPBACK.to_owned());
 
     netlink.add_address(host.address.into(), 24, NODE_DEVICE)?;
     netlink.add_route(

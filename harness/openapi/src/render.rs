@@ -30,10 +30,7 @@ pub(crate) fn experiment(plan: &Plan, server: &Server, title: &str, settings: &S
         .iter()
         .flat_map(|load| &load.steps)
         .map(|step| &step.request);
-    let mut common = requests
-        .next()
-        .map(|first| first.headers.clone())
-        .unwrap_or_default();
+    let mut common = requests.next().map_or_default(|first| first.headers.clone());
     for request in requests {
         common.retain(|name, value| request.headers.get(name) == Some(value));
     }

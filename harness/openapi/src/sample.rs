@@ -98,7 +98,7 @@ impl Sample {
     pub(crate) fn to_text(&self) -> Text {
         match self {
             Self::Bare(text) | Self::Text(text) => text.clone(),
-            Self::List(items) => items.first().map(Self::to_text).unwrap_or_default(),
+            Self::List(items) => items.first().map_or_default(Self::to_text),
             Self::Object(_) => self.to_json(),
         }
     }

@@ -55,8 +55,7 @@ async fn delay_handshake(link: &Link, connection_number: u64) -> Faults {
     let faults = fault_watch
         .wait_for(|faults| !faults.any(blocks_upstream))
         .await
-        .map(|faults| faults.clone())
-        .unwrap_or_default();
+        .map_or_default(|faults| faults.clone());
 
     // The seed is inverted so that these draws differ from those for the data of the connection.
     let [syn_nanos, syn_ack_nanos] = [true, false].map(|upstream| {

@@ -67,10 +67,7 @@ impl Exporter {
         let (status, body) = if request.starts_with(b"GET /metrics ") || request.starts_with(b"GET /metrics?")
         {
             let figures = self.latest.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            (
-                "200 OK",
-                figures.as_ref().map(exposition::render).unwrap_or_default(),
-            )
+            ("200 OK", figures.as_ref().map_or_default(exposition::render))
         } else {
             ("404 Not Found", "try GET /metrics\n".to_owned())
         };

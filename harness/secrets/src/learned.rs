@@ -57,7 +57,12 @@ impl Tokens {
         letters.retain(u8::is_ascii_alphanumeric);
         let last = &letters[letters.len().saturating_sub(BLOCK_BYTES)..];
         let mut is_new = false;
-        for (number, block) in letters.chunks_exact(BLOCK_BYTES).chain([last]).enumerate() {
+        let blocks = letters
+            .as_chunks::<BLOCK_BYTES>()
+            .0
+            .iter()
+            .map(|block| &block[..]);
+        for (number, block) in blocks.chain([last]).enumerate() {
             let Some(head) = block.first_chunk() else { continue };
             if self
                 .0

@@ -13,7 +13,7 @@ use crate::number::{Decimals, reading};
 use crate::records::Records;
 
 /// Field separators in order of preference; the comma is last because it also occurs in text.
-const SEPARATORS: [u8; 4] = [b'\t', b'|', b';', b','];
+const SEPARATORS: [u8; 4] = *b"\t|;,";
 
 /// The separator for files of one column: a control character that ordinary text does not contain.
 const NO_SEPARATOR: u8 = 0x1f;

@@ -44,8 +44,7 @@ impl SharedWriter {
         self.state()
             .writer
             .as_ref()
-            .map(|writer| writer.directory().to_owned())
-            .unwrap_or_default()
+            .map_or_default(|writer| writer.directory().to_owned())
     }
 
     /// Makes the record durable.

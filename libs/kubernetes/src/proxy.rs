@@ -99,7 +99,7 @@ mod tests {
             no_proxy: no_proxy.to_owned(),
         };
         let chosen = variables.choose(&server.parse().unwrap(), configured)?;
-        Ok(chosen.map(|url| url.to_string()).unwrap_or_default())
+        Ok(chosen.map_or_default(|url| url.to_string()))
     }
 
     #[test]

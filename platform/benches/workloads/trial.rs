@@ -60,8 +60,7 @@ fn judge(result: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
     let place = result
         .directory
         .as_ref()
-        .map(|path| path.display().to_string())
-        .unwrap_or_default();
+        .map_or_default(|path| path.display().to_string());
     let problem = |exit: Exit, text: &str| TrialFailure {
         exit,
         text: format!("{text} (record: {place})"),

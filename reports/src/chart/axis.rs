@@ -385,7 +385,7 @@ impl Ranged for Axis {
 impl ValueFormatter<f64> for Axis {
     fn format_ext(&self, place: &f64) -> String {
         let tick = self.ticks.iter().find(|(tick, _)| tick == place);
-        tick.map(|(_, label)| label.clone()).unwrap_or_default()
+        tick.map_or_default(|(_, label)| label.clone())
     }
 }
 

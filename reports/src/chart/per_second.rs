@@ -154,7 +154,7 @@ fn chart(
             .map(|(_, values)| values.iter().skip(from).take(seconds_per_row).max().copied());
         named_row(
             format!("{from} s"),
-            highest.map(|value| value.map(show).unwrap_or_default()),
+            highest.map(|value| value.map_or_default(show)),
         )
     });
     let table = Table::new(

@@ -65,9 +65,7 @@ impl Readout {
             // No prefix, since the legend may show this style as a line or as a fill.
             class: line.style.class(""),
             values: joined(&extremes, |range| {
-                range
-                    .map(|(low, high)| format_range(y, low, high))
-                    .unwrap_or_default()
+                range.map_or_default(|(low, high)| format_range(y, low, high))
             }),
         });
         // A stop of one second is labelled `12 s`, a longer one `12 s to 16 s`.

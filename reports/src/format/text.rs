@@ -333,7 +333,7 @@ fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
     let line_count = names.iter().map(Vec::len).max().unwrap_or(0);
     let cell = |name: &Vec<String>, line: usize| {
         let at = (line + name.len()).checked_sub(line_count);
-        at.map(|at| name[at].clone()).unwrap_or_default()
+        at.map_or_default(|at| name[at].clone())
     };
     let line = |line| names.iter().map(|name| cell(name, line)).collect();
     (0..line_count).map(line).collect()

@@ -24,7 +24,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
         .faults
         .iter()
         .any(|fault| longest_wait(trial, fault).is_some());
-    let time_cell = |nanos: Option<u64>| Text::from(nanos.map(unit::nanos).unwrap_or_default());
+    let time_cell = |nanos: Option<u64>| Text::from(nanos.map_or_default(unit::nanos));
     let step_cell = |fault: &FaultRecord, step: Option<&Effect>| {
         let evidence = match step {
             Some(step) if is_page => step.evidence.as_str(),

@@ -356,9 +356,7 @@ impl Postgres {
 /// A field of an error or a notice; empty if it is missing.
 fn field(mut fields: ErrorFields<'_>, kind: u8) -> io::Result<String> {
     let found = fields.find(|field| Ok(field.type_() == kind))?;
-    Ok(found
-        .map(|field| String::from_utf8_lossy(field.value_bytes()).into_owned())
-        .unwrap_or_default())
+    Ok(found.map_or_default(|field| String::from_utf8_lossy(field.value_bytes()).into_owned()))
 }
 
 impl Codec for Postgres {

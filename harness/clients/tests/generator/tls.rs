@@ -63,6 +63,7 @@ impl Authority {
             params.not_after = date_time_ymd(2020, 1, 1);
         }
         let certificate = params.signed_by(&secret, &self.issuer).unwrap();
+        #[expect(deprecated, reason = "the other provider needs cmake and C++, see deny.toml")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut roots = RootCertStore::empty();
         roots.add(self.issuer.der().clone()).unwrap();
@@ -246,6 +247,7 @@ fn a_certificate_of_its_own_authority_is_trusted_when_named() {
     let other = Authority::new("alone");
     let file = other.folder.join("alone.pem");
     std::fs::write(&file, certificate.pem()).unwrap();
+    #[expect(deprecated, reason = "the other provider needs cmake and C++, see deny.toml")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ServerConfig::builder_with_provider(provider);
     let builder = builder.with_safe_default_protocol_versions().unwrap();

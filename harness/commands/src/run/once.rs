@@ -187,11 +187,7 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
         );
     }
 
-    let step = entry
-        .step
-        .as_ref()
-        .map(|step| format!(".{step}"))
-        .unwrap_or_default();
+    let step = entry.step.as_ref().map_or_default(|step| format!(".{step}"));
     let mut lines = vec![format!(
         "{mark} {}{step}  {}",
         entry.load,

@@ -222,10 +222,7 @@ impl DatabaseUrl {
 
     /// `host:port`, or only the host.
     fn server(&self) -> Result<String, Problem> {
-        let port = self
-            .get("port")
-            .map(|port| format!(":{port}"))
-            .unwrap_or_default();
+        let port = self.get("port").map_or_default(|port| format!(":{port}"));
         // In libpq, a missing host means a Unix socket, and so does a directory (`/`) or an abstract name (`@`).
         match self.get("host").filter(|host| !host.starts_with(['/', '@'])) {
             None => problem(

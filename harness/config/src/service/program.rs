@@ -367,8 +367,8 @@ fn read_node(
         ports: layout.ports_of(index),
         is_awaited: keys.wait.unwrap_or(keys.ready.is_some() || keys.setup.is_some()),
         ready: keys.ready,
-        setup: keys.setup.map(|list| list.0).unwrap_or_default(),
-        roles: keys.roles.map(|named| named.0).unwrap_or_default(),
+        setup: keys.setup.map_or_default(|list| list.0),
+        roles: keys.roles.map_or_default(|named| named.0),
         // An invalid command was reported; the node stays, so that references to it are not reported too.
         ..keys.process.0.into_program(
             layout.node(index),

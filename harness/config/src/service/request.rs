@@ -405,9 +405,7 @@ impl FromValue for Request {
             .scheme
             .map_or_else(|| Self::parse(text), |scheme| scheme.parse(text));
         let unknown_variables = |_: &Self, known: &[String]| {
-            Template::parse(text)
-                .map(|line| line.unknown_variables(known))
-                .unwrap_or_default()
+            Template::parse(text).map_or_default(|line| line.unknown_variables(known))
         };
         report_parse_error(
             reject_undeclared(request, field.parent, unknown_variables),

@@ -209,7 +209,7 @@ fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagno
 
 /// See [`Service::written_texts`]. The URL of a database needs none, because its client keeps it as written.
 fn written_texts(file: &Reader, target: &Reader) -> Vec<String> {
-    let urls = target.node("url").map(Node::texts).unwrap_or_default();
+    let urls = target.node("url").map_or_default(Node::texts);
     let is_database = target.scheme.is_some() && !target.has("driver");
     if is_database || !urls.iter().any(|url| url.contains("{{")) {
         return Vec::new();

@@ -102,7 +102,7 @@ impl Reader<'_> {
                 .sent
                 .node
                 .and_then(|node| self.loads.nodes.get(usize::from(node)));
-            let on_node = node.map(|node| format!(" on `{node}`")).unwrap_or_default();
+            let on_node = node.map_or_default(|node| format!(" on `{node}`"));
             line.detail = format!(
                 "`{}`{on_node}: {why}; acknowledged {}",
                 check.name,

@@ -194,7 +194,7 @@ impl ReplyForms {
 
     /// What is known of the form with this `index` among those of `step`.
     pub(crate) fn evidence(&self, step: usize, index: usize) -> FormEvidence {
-        let all = self.lock().get(&step).map(Forms::comparable).unwrap_or_default();
+        let all = self.lock().get(&step).map_or_default(Forms::comparable);
         let is_same = |seen: &Seen| seen.form == all[index].form;
         FormEvidence {
             is_found: all.iter().any(|seen| seen.is_found && is_same(seen)),

@@ -262,7 +262,7 @@ impl<'a> Walk<'a> {
         let secrets = self.steps.scenario.secrets(&self.steps.values(&self.session));
         tally_secrets::with_issued(secrets, || {
             let reason = done.reason.as_ref().filter(|_| done.cause != Some(Cause::Status));
-            let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+            let reason = reason.map_or_default(|reason| format!(" ({reason})"));
             let text = format!(
                 "{} -> {}{reason}",
                 step.line(),

@@ -43,7 +43,7 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
 /// Text such as `users 50  iterations 120 of 500  `. A part is left out if no load has it.
 pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> String {
     let users = active(trial, loads);
-    let mut line = users.map(|count| format!("users {count}  ")).unwrap_or_default();
+    let mut line = users.map_or_default(|count| format!("users {count}  "));
     let iterating_loads = || {
         loads
             .loads
@@ -57,7 +57,7 @@ pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> 
             .sum();
         line += &format!(
             "iterations {iterations}{}  ",
-            planned.map(|count| format!(" of {count}")).unwrap_or_default()
+            planned.map_or_default(|count| format!(" of {count}"))
         );
     }
     line

@@ -39,7 +39,7 @@ impl ComparisonPlan {
     /// The trials in the order in which they are run.
     pub fn slots(&self) -> Vec<Slot> {
         let compare = self.first_experiment().and_then(|first| first.compare.as_ref());
-        let order = compare.map(|compare| compare.order).unwrap_or_default();
+        let order = compare.map_or_default(|compare| compare.order);
         let seed = self.first_experiment().map_or(0, |first| first.seed);
         slots(self.arms.len(), self.pair_count(), order, seed)
     }

@@ -39,9 +39,7 @@ fn trials_to_keep(stored: &ComparisonReader) -> Vec<ArmTrial> {
 
 /// How many trials of `plan` are finished below `root`.
 pub fn count_finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
-    let finished = matching_comparison(plan, root)
-        .map(|stored| trials_to_keep(&stored))
-        .unwrap_or_default();
+    let finished = matching_comparison(plan, root).map_or_default(|stored| trials_to_keep(&stored));
     finished
         .iter()
         .filter(|trial| trial.pair <= plan.pair_count())

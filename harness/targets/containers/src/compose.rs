@@ -283,8 +283,7 @@ fn describe_failures(project: &Docker) -> String {
                 "3",
                 &container.instance.container,
             ]))
-            .map(|log| last_lines(&[log.stdout, log.stderr].concat()))
-            .unwrap_or_default();
+            .map_or_default(|log| last_lines(&[log.stdout, log.stderr].concat()));
             lines += &format!(
                 "\n    `{}`: {}; its last lines: {log}",
                 container.service, container.instance.status

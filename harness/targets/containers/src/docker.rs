@@ -130,8 +130,7 @@ impl Engine for Docker {
             .iter()
             .filter(|tracked| tracked.service == *service)
             .nth(replica)
-            .map(|tracked| tracked.instance.clone())
-            .unwrap_or_default()
+            .map_or_default(|tracked| tracked.instance.clone())
     }
 
     fn check(&self) -> Result<(), String> {

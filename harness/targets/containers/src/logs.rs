@@ -180,10 +180,7 @@ impl Lifecycle {
 }
 
 fn describe(exit: Exit) -> String {
-    let code = exit
-        .code
-        .map(|code| format!(" with code {code}"))
-        .unwrap_or_default();
+    let code = exit.code.map_or_default(|code| format!(" with code {code}"));
     let cause = if exit.is_out_of_memory {
         ": out of memory"
     } else {

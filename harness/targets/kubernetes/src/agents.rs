@@ -183,7 +183,7 @@ impl Agents {
         if self.on_nodes == NodeAgents::InDocker {
             return in_docker(&format!(
                 "tally-kind-{}-node-agent",
-                jiff::Timestamp::now().as_nanosecond()
+                k8s_openapi::jiff::Timestamp::now().as_nanosecond()
             ));
         }
 

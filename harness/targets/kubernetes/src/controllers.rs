@@ -20,7 +20,7 @@ pub(crate) fn warnings(server: &Server, name: &WorkloadName, object: &DynamicObj
     let api = server.objects(&name.namespace, VERTICAL_AUTOSCALER);
     // Errors are ignored: most clusters do not know this kind, and the permission to list it is not required.
     let listed = server.call("list vertical autoscalers", api.list(&ListParams::default()));
-    let listed = listed.map(|list| list.items).unwrap_or_default();
+    let listed = listed.map_or_default(|list| list.items);
     let vertical = listed
         .iter()
         .filter_map(|autoscaler| vertical_autoscaler_warning(autoscaler, name));

@@ -48,7 +48,7 @@ impl PortForward {
     async fn serve(self: Arc<Self>, listener: TcpListener, max_connections: usize) {
         let connections = Arc::new(Semaphore::new(max_connections));
         let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
-        for turn in 0.. {
+        for turn in (0..usize::MAX).cycle() {
             let mut client = match listener.accept().await {
                 Ok((client, _)) => client,
                 Err(error) => {

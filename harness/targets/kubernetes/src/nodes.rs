@@ -47,8 +47,7 @@ impl ClusterNode {
             provider: spec.and_then(|spec| spec.provider_id.clone()).unwrap_or_default(),
             machine_id: status
                 .and_then(|status| status.node_info.as_ref())
-                .map(|info| info.machine_id.clone())
-                .unwrap_or_default(),
+                .map_or_default(|info| info.machine_id.clone()),
             addresses: addresses
                 .unwrap_or_default()
                 .iter()

@@ -1,7 +1,7 @@
 //! Which pods belong to a workload, and which stage of their start each has reached.
 
-use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use tally_history::PodState;
 
@@ -105,8 +105,7 @@ pub(crate) fn state(pod: &Pod) -> PodState {
         stuck: failure
             .or(scheduling_problem)
             .or(waiting_problem)
-            .map(|(reason, message)| format!("{reason}: {message}"))
-            .unwrap_or_default(),
+            .map_or_default(|(reason, message)| format!("{reason}: {message}")),
     }
 }
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, Pod};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use tally_container_target::{Exit, Instance, State};
 use tally_core::{Primitive, ProcessFault};
@@ -46,10 +46,7 @@ impl Roster {
 
     /// A pod by its uid, whether it is a node or not.
     pub(crate) fn pod(&self, uid: &str) -> Instance {
-        self.pods
-            .get(uid)
-            .map(|pod| instance(pod, self.port))
-            .unwrap_or_default()
+        self.pods.get(uid).map_or_default(|pod| instance(pod, self.port))
     }
 
     /// Every pod, whether it is a node or not.

@@ -151,8 +151,13 @@ async fn oldest_sample_age(samples: &Api<DynamicObject>, labels: &str) -> Option
         .items
         .iter()
         .filter_map(|pod| pod.data["timestamp"].as_str()?.parse().ok());
-    let oldest: jiff::Timestamp = sample_times.min()?;
-    u64::try_from(jiff::Timestamp::now().duration_since(oldest).as_nanos()).ok()
+    let oldest: k8s_openapi::jiff::Timestamp = sample_times.min()?;
+    u64::try_from(
+        k8s_openapi::jiff::Timestamp::now()
+            .duration_since(oldest)
+            .as_nanos(),
+    )
+    .ok()
 }
 
 /// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
@@ -219,7 +224,7 @@ pub(crate) async fn report_pods(
             let is_known = view.with(|workload| workload.pods.contains_key(&uid));
             match &change {
                 Change::Deleted(_) => facts.push(WorkloadFact::Gone { uid }),
-                Change::Applied(_) if has_ended(pod, jiff::Timestamp::now()) => {
+                Change::Applied(_) if has_ended(pod, k8s_openapi::jiff::Timestamp::now()) => {
                     // Its last state says why it ended. A pod that had ended before is not reported again.
                     if is_known {
                         facts.extend([WorkloadFact::Pod(state(pod)), WorkloadFact::Gone { uid }]);

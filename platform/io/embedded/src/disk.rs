@@ -8,7 +8,7 @@ mod held;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
-use std::io::{Error as IoError, Result as IoResult};
+use std::io::Error as IoError;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -86,7 +86,7 @@ pub(crate) enum FileKind {
 struct Overlays(BTreeMap<FileKind, Overlay>);
 
 impl Overlays {
-    fn for_file(&mut self, disk_file: &DiskFile) -> IoResult<&mut Overlay> {
+    fn for_file(&mut self, disk_file: &DiskFile) -> Result<&mut Overlay, BackendError> {
         Ok(self
             .0
             .entry(disk_file.kind)
@@ -162,7 +162,7 @@ impl Disk {
         self.0.has_had_fault.load(Ordering::Acquire)
     }
 
-    fn check_power(&self) -> IoResult<()> {
+    fn check_power(&self) -> Result<(), BackendError> {
         if self.has_had_fault() && matches!(*self.pages(), Pages::PowerOff) {
             return Err(power_off_error());
         }
@@ -188,16 +188,16 @@ pub(crate) struct DiskFile {
 }
 
 impl DiskFile {
-    pub(crate) fn new(file: File, kind: FileKind, disk: Disk) -> Result<Self, redb::DatabaseError> {
-        Ok(Self {
-            file: FileBackend::new(file)?,
+    pub(crate) fn new(file: File, kind: FileKind, disk: Disk) -> Self {
+        Self {
+            file: FileBackend::new(file),
             kind,
             disk,
-        })
+        }
     }
 
     /// A sync during a power-loss fault.
-    fn sync_before_outage(&self, cache: Duration, seed: u64) -> IoResult<()> {
+    fn sync_before_outage(&self, cache: Duration, seed: u64) -> Result<(), BackendError> {
         let mut pages = self.disk.pages();
         match &mut *pages {
             Pages::PowerOff => Err(power_off_error()),
@@ -229,12 +229,12 @@ impl DiskFile {
     }
 }
 
-fn power_off_error() -> IoError {
-    IoError::other("the power is off")
+fn power_off_error() -> BackendError {
+    IoError::other("the power is off").into()
 }
 
 impl StorageBackend for DiskFile {
-    fn len(&self) -> IoResult<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
@@ -245,7 +245,7 @@ impl StorageBackend for DiskFile {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> IoResult<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
@@ -256,7 +256,7 @@ impl StorageBackend for DiskFile {
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> IoResult<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         if self.disk.has_had_fault() {
             match &mut *self.disk.pages() {
                 Pages::File => {}
@@ -270,7 +270,7 @@ impl StorageBackend for DiskFile {
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> IoResult<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.disk.check_power()?;
         match self.disk.active_fault() {
             None | Some(DiskFault::Full) => self.file.sync_data(),
@@ -281,18 +281,18 @@ impl StorageBackend for DiskFile {
             }
             Some(DiskFault::Fail) => {
                 (self.disk.0.notify)(DiskEvent::Failed);
-                Err(IoError::from_raw_os_error(EIO))
+                Err(IoError::from_raw_os_error(EIO).into())
             }
             Some(DiskFault::PowerLoss { cache, seed }) => self.sync_before_outage(cache, seed),
         }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> IoResult<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.disk.check_power()?;
         match self.disk.active_fault() {
             Some(DiskFault::Full) => {
                 (self.disk.0.notify)(DiskEvent::Refused);
-                return Err(IoError::from_raw_os_error(ENOSPC));
+                return Err(IoError::from_raw_os_error(ENOSPC).into());
             }
             Some(DiskFault::PowerLoss { cache, .. }) => {
                 let mut pages = self.disk.pages();
@@ -313,7 +313,7 @@ impl StorageBackend for DiskFile {
         self.file.write(offset, data)
     }
 
-    fn close(&self) -> IoResult<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 

@@ -50,7 +50,7 @@ impl Log {
         for offset in (0..FILE_BYTES).step_by(PAGE_BYTES) {
             self.file.write(offset, &[0; PAGE_BYTES])?;
         }
-        self.file.sync_data()
+        Ok(self.file.sync_data()?)
     }
 
     pub(crate) const fn salt(&self) -> u64 {

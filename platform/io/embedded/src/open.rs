@@ -71,7 +71,7 @@ fn open_file(path: &Path, kind: FileKind, disk: &Disk) -> Result<DiskFile, Datab
         // The log has the same data as the tables, which their owner may have made private.
         options.mode(0o600);
     }
-    DiskFile::new(options.open(path)?, kind, disk.clone())
+    Ok(DiskFile::new(options.open(path)?, kind, disk.clone()))
 }
 
 fn open_database(path: &Path, disk: &Disk) -> Result<Database, Error> {

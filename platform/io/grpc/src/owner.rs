@@ -70,7 +70,7 @@ fn matches_address(text: &str, address: SocketAddr) -> bool {
     let hex_words = |bytes: &[u8]| -> String {
         let mut text = String::with_capacity(2 * bytes.len());
         for word in bytes.chunks(4) {
-            let word = word.try_into().map(u32::from_ne_bytes).unwrap_or_default();
+            let word = word.try_into().map_or_default(u32::from_ne_bytes);
             // Writing to a String cannot fail.
             let _ = write!(text, "{word:08X}");
         }

@@ -65,8 +65,7 @@ impl FunctionLogs {
     pub(crate) fn entries(&self, function: &str) -> Vec<LogEntry> {
         let logs = self.logs();
         logs.get(function)
-            .map(|log| log.entries.clone().into())
-            .unwrap_or_default()
+            .map_or_default(|log| log.entries.clone().into())
     }
 
     pub(crate) fn remove(&self, function: &str) {

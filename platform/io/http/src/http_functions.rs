@@ -92,7 +92,7 @@ async fn submit_request(
         method: head.method.to_string(),
         target: input::queue_safe_text(target.as_bytes()),
         headers: forwarded_headers(&head, handle.deploy_token()),
-        client: client.map(|client| client.0.to_string()).unwrap_or_default(),
+        client: client.map_or_default(|client| client.0.to_string()),
         time: (handle.inner.now)(),
         seed: blake3::Hash::from_bytes(rand::random()).to_hex().to_string(),
         body: body.into(),

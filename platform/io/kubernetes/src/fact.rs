@@ -74,7 +74,7 @@ impl PodSummary {
             container_id: id.map(|id| id.rsplit('/').next().unwrap_or(id).to_owned()),
             running: container.is_some_and(is_running),
             restarts: container.map_or(0, |container| container.restart_count as u32),
-            last_termination: container.map(last_termination).unwrap_or_default(),
+            last_termination: container.map_or_default(last_termination),
             missing_image: container.and_then(missing_image),
         }
     }

@@ -15,7 +15,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 
 /// Connections at once; an API server needs a handful.
@@ -49,7 +49,7 @@ impl Certificate {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let generated = rcgen::generate_simple_self_signed(names).map_err(|error| error.to_string())?;
         let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der());
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .with_no_client_auth()
@@ -125,6 +125,11 @@ async fn respond(request: &Request<Incoming>, pages: &Pages) -> Response<Full<By
     response
 }
 
+#[expect(deprecated, reason = "the other provider needs cmake and C++, see deny.toml")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -141,7 +146,7 @@ mod tests {
         let mut roots = RootCertStore::empty();
         roots.add(generated.cert.der().clone()).unwrap();
         let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der());
-        let provider = Arc::new(ring::default_provider());
+        let provider = provider();
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .unwrap()

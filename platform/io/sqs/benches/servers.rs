@@ -111,7 +111,7 @@ async fn throughput(queues: &Sqs, messages: usize) -> f64 {
         tokio::spawn(async move {
             let take = |left: usize| left.checked_sub(BATCH);
             while left
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, take)
                 .is_ok()
             {
                 queues

@@ -136,8 +136,7 @@ pub(crate) fn entries_error(
 ) -> Error {
     let (code, detail) = failed
         .first()
-        .map(|first| (first.code.clone(), first.detail.clone()))
-        .unwrap_or_default();
+        .map_or_default(|first| (first.code.clone(), first.detail.clone()));
     Error::Entries {
         call,
         queue: queue.to_owned(),

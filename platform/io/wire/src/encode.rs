@@ -52,6 +52,6 @@ fn task_done(done: &TaskDone) -> proto::TaskDone {
         response: output
             .and_then(|output| output.response.as_ref())
             .map(call_output::encode_response),
-        log: output.map(|output| output.log.clone()).unwrap_or_default(),
+        log: output.map_or_default(|output| output.log.clone()),
     }
 }

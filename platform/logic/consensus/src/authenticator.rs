@@ -8,6 +8,8 @@ use std::borrow::Cow;
 
 use ed25519_dalek::Signer as _;
 use md5::Md5;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng as _;
 use rsa::pkcs1::{DecodeRsaPublicKey as _, EncodeRsaPublicKey as _};
 use rsa::pkcs1v15;
 use rsa::signature::{SignatureEncoding as _, Verifier as _};
@@ -84,8 +86,8 @@ impl PublicKey {
             }
             Suite::Report => {
                 use rsa::traits::PublicKeyParts as _;
-                let key = rsa::RsaPublicKey::from_pkcs1_der(&bytes).map_err(|_| malformed)?;
-                if key.n().bits() != RSA_BITS {
+                let key = rsa::PublicKey::from_pkcs1_der(&bytes).map_err(|_| malformed)?;
+                if key.n().bit_width() as usize != RSA_BITS {
                     return Err(malformed);
                 }
                 Ok(Self::Report(Box::new(pkcs1v15::VerifyingKey::new(key))))
@@ -130,7 +132,7 @@ impl std::fmt::Display for PublicKey {
         match self {
             Self::Modern(key) => f.write_str(&hexadecimal::encode(key.as_bytes())),
             Self::Report(key) => {
-                let inner: &rsa::RsaPublicKey = (**key).as_ref();
+                let inner: &rsa::PublicKey = (**key).as_ref();
                 let der = inner.to_pkcs1_der().map_err(|_| std::fmt::Error)?;
                 f.write_str(&hexadecimal::encode(der.as_bytes()))
             }
@@ -151,8 +153,8 @@ impl PartialEq for PublicKey {
         match (self, other) {
             (Self::Modern(a), Self::Modern(b)) => a == b,
             (Self::Report(a), Self::Report(b)) => {
-                let a: &rsa::RsaPublicKey = (**a).as_ref();
-                let b: &rsa::RsaPublicKey = (**b).as_ref();
+                let a: &rsa::PublicKey = (**a).as_ref();
+                let b: &rsa::PublicKey = (**b).as_ref();
                 a == b
             }
             (Self::Simulation(a), Self::Simulation(b)) => a == b,
@@ -199,9 +201,9 @@ impl Keys {
                 })
             }
             Suite::Report => {
-                let mut stream = SeedStream::new(&seed);
-                let secret =
-                    rsa::RsaPrivateKey::new(&mut stream, RSA_BITS).map_err(|_| KeyError::Generation)?;
+                let mut random =
+                    ChaCha20Rng::from_seed(blake3::derive_key("tally consensus v1 rsa key", &seed));
+                let secret = rsa::PrivateKey::new(&mut random, RSA_BITS).map_err(|_| KeyError::Generation)?;
                 let public = PublicKey::Report(Box::new(pkcs1v15::VerifyingKey::new(secret.to_public_key())));
                 Ok(Self {
                     secret: Secret::Report(Box::new(pkcs1v15::SigningKey::new(secret))),
@@ -243,7 +245,7 @@ impl Keys {
     /// Signs the bytes. A signature has 64 bytes in `modern`, 256 in `report`. Deterministic in both.
     pub fn sign(&self, bytes: &[u8]) -> Signature {
         match &self.secret {
-            Secret::Modern(key) => Signature::from_slice(&key.sign(bytes).to_bytes()),
+            Secret::Modern(key) => Signature::from(key.sign(bytes).to_bytes()),
             Secret::Report(key) => rsa::signature::Signer::sign(&**key, bytes).to_vec().into(),
             Secret::Simulation(key) => Signature::from(crate::simulation::tag(key, bytes)),
         }
@@ -252,48 +254,12 @@ impl Keys {
 
 /// The bytes of a signature or of a MAC. The short ones of simulated worlds are stored inline, so that copying a vote
 /// allocates no memory.
-pub type Signature = smallvec::SmallVec<[u8; 16]>;
+pub type Signature = smallvec::SmallVec<u8, 16>;
 
 /// Verifies a signature under a public key in its text form; parses the key each time, so not for the fast path.
 pub fn verify(suite: Suite, public: &str, bytes: &[u8], signature: &[u8]) -> bool {
     PublicKey::parse(suite, public).is_ok_and(|key| key.verify(bytes, signature))
 }
-
-/// An endless stream of bytes derived from a seed, as the random number generator that the `rsa` crate expects.
-struct SeedStream(blake3::OutputReader);
-
-impl SeedStream {
-    fn new(seed: &[u8; 32]) -> Self {
-        let mut hasher = blake3::Hasher::new_derive_key("tally consensus v1 rsa key");
-        hasher.update(seed);
-        Self(hasher.finalize_xof())
-    }
-}
-
-impl rsa::rand_core::RngCore for SeedStream {
-    fn next_u32(&mut self) -> u32 {
-        let mut bytes = [0; 4];
-        self.0.fill(&mut bytes);
-        u32::from_le_bytes(bytes)
-    }
-
-    fn next_u64(&mut self) -> u64 {
-        let mut bytes = [0; 8];
-        self.0.fill(&mut bytes);
-        u64::from_le_bytes(bytes)
-    }
-
-    fn fill_bytes(&mut self, dest: &mut [u8]) {
-        self.0.fill(dest);
-    }
-
-    fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), rsa::rand_core::Error> {
-        self.0.fill(dest);
-        Ok(())
-    }
-}
-
-impl rsa::rand_core::CryptoRng for SeedStream {}
 
 #[cfg(test)]
 mod tests {

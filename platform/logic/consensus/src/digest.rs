@@ -116,19 +116,19 @@ pub(crate) fn digest_each(suite: Suite, domain: Domain, feed: impl FnOnce(&mut d
     match suite {
         Suite::Modern => {
             let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXT_KEYS[domain as usize]);
-            let mut buffer = SmallVec::<[u8; BUFFER_BYTES]>::new();
+            let mut buffer = SmallVec::<u8, BUFFER_BYTES>::new();
             feed(&mut |part| {
                 if buffer.len() + LENGTH_PREFIX_BYTES + part.len() > BUFFER_BYTES {
                     hasher.update(&buffer);
                     buffer.clear();
                 }
-                buffer.extend_from_slice(&(part.len() as u32).to_be_bytes());
+                buffer.extend_from_slice_copy(&(part.len() as u32).to_be_bytes());
                 if LENGTH_PREFIX_BYTES + part.len() > BUFFER_BYTES {
                     // The part does not fit even an empty buffer, so it is hashed directly.
                     hasher.update(&buffer).update(part);
                     buffer.clear();
                 } else {
-                    buffer.extend_from_slice(part);
+                    buffer.extend_from_slice_copy(part);
                 }
             });
             hasher.update(&buffer);

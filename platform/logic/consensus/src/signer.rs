@@ -104,7 +104,7 @@ impl Signer {
     pub(crate) fn authenticate_for(&mut self, to: u8, statement: &[u8]) -> Signature {
         if let Some(key) = self.session_keys.get(&to) {
             self.macs.made += 1;
-            return Signature::from_slice(blake3::keyed_hash(key, statement).as_bytes());
+            return Signature::from(*blake3::keyed_hash(key, statement).as_bytes());
         }
         // Unlike a MAC, one signature serves every receiver, and a retransmission too.
         if let Some((_, signature)) = self

@@ -15,14 +15,11 @@ impl Mixer {
     }
 
     fn mix_bytes(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            let mut word = [0; 8];
-            word.copy_from_slice(chunk);
-            self.mix_word(u64::from_le_bytes(word));
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.mix_word(u64::from_le_bytes(*word));
         }
         let mut padded_rest = [0; 8];
-        let rest = chunks.remainder();
         padded_rest[..rest.len()].copy_from_slice(rest);
         self.mix_word(u64::from_le_bytes(padded_rest));
         // The length tells trailing zeros from padding.

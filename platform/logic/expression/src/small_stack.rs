@@ -23,7 +23,7 @@ fn run_all_stages(text: &str) -> String {
     let expression: Expression = parse_with(text, UNBOUNDED).unwrap();
     let printed = expression.to_string();
     assert!(printed.len() <= text.len());
-    assert!(parse_with(&printed, UNBOUNDED).unwrap() == expression);
+    assert_eq!(parse_with(&printed, UNBOUNDED).unwrap(), expression);
     let copy = expression.clone();
     drop(expression);
     assert!(format!("{copy:?}").len() > printed.len());

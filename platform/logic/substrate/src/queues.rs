@@ -303,8 +303,7 @@ impl Queues {
         let counts = self
             .queue_states
             .get(&queue.into())
-            .map(QueueState::message_counts)
-            .unwrap_or_default();
+            .map_or_default(QueueState::message_counts);
         Depth {
             visible: counts.visible,
             in_flight: counts.in_flight,
@@ -317,8 +316,7 @@ impl Queues {
         self.expire_with_sources(now, queue);
         self.queue_states
             .get(&queue)
-            .map(QueueState::message_counts)
-            .unwrap_or_default()
+            .map_or_default(QueueState::message_counts)
     }
 
     /// Ends every lease and delay that is over at `now`. All other calls do this first for what they touch.
@@ -351,7 +349,7 @@ impl Queues {
     /// The placement of each message that changed since the last call; `None` for a deleted one. Several changes of one message
     /// are merged.
     pub fn take_changes(&mut self) -> Vec<(MessageId, Option<Placement>)> {
-        let changed = self.changed.as_mut().map(std::mem::take).unwrap_or_default();
+        let changed = self.changed.as_mut().map_or_default(std::mem::take);
         changed
             .into_iter()
             .map(|id| (id, self.messages.get(&id).map(|message| message.placement)))

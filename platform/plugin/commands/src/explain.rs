@@ -54,10 +54,7 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
     } else {
         Some(expression.evaluate())
     };
-    let value = answer
-        .as_ref()
-        .map(|answer| format!(" = {answer}"))
-        .unwrap_or_default();
+    let value = answer.as_ref().map_or_default(|answer| format!(" = {answer}"));
     output.line(&format!("answer = {}{value}", format_operand(&dag.root)));
     let levels = dag.tasks.iter().map(|task| task.level).max().unwrap_or(0);
     output.line(&format!("{} task(s) in {levels} level(s)", dag.tasks.len()));

@@ -228,12 +228,9 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
         .unwrap_or(config.replicas);
     config.scaler = keys.scaler.scaler;
     config.scaling.program = keys.scaler.program;
-    config.scaling.shadows = keys.shadows.map(|shadows| shadows.0).unwrap_or_default();
+    config.scaling.shadows = keys.shadows.map_or_default(|shadows| shadows.0);
     config.scaling.drift = keys.drift.map(|DriftKeys { at, factor }| Drift { at, factor });
-    config.work = keys
-        .work
-        .map(|table| work::read(&table, diagnostics))
-        .unwrap_or_default();
+    config.work = keys.work.map_or_default(|table| work::read(&table, diagnostics));
 
     let mut modules = BTreeMap::new();
     let mut function_options = BTreeMap::new();
@@ -262,7 +259,7 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
         functions: modules,
         function_options,
         platform: config,
-        policies: keys.policies.map(|policies| policies.0).unwrap_or_default(),
+        policies: keys.policies.map_or_default(|policies| policies.0),
     })
 }
 

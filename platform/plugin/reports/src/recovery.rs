@@ -156,8 +156,7 @@ impl Recovery {
         let faults = platform
             .runs
             .first()
-            .map(|run| StoredSettings::decode(&run.settings).fault_names)
-            .unwrap_or_default();
+            .map_or_default(|run| StoredSettings::decode(&run.settings).fault_names);
         let read = |arm: &Arm| -> Result<Vec<Trial>, String> {
             arm.runs
                 .iter()

@@ -81,8 +81,7 @@ impl Modules {
         let position = cache.iter().position(|(cached, _)| *cached == version);
         let cell = position
             .and_then(|position| cache.remove(position))
-            .map(|(_, cell)| cell)
-            .unwrap_or_default();
+            .map_or_default(|(_, cell)| cell);
         cache.push_front((version, Arc::clone(&cell)));
         cache.truncate(MAX_CACHED);
         cell

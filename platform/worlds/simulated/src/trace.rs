@@ -76,7 +76,7 @@ impl Trace {
 
     /// Takes the lines so far.
     pub(crate) fn take_lines(&mut self) -> Vec<String> {
-        self.lines.as_mut().map(std::mem::take).unwrap_or_default()
+        self.lines.as_mut().map_or_default(std::mem::take)
     }
 }
 

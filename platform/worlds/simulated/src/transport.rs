@@ -349,7 +349,7 @@ impl World {
         let pod = PodIndex::from_address(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let responds = is_listening && pod.is_some_and(|pod| !pod.paused) && self.is_reachable(describe.node);
-        let key = pod.map(|pod| pod.public_key.clone()).unwrap_or_default();
+        let key = pod.map_or_default(|pod| pod.public_key.clone());
         if !responds && describe.attempt < DESCRIBE_ATTEMPTS {
             describe.attempt += 1;
             let wait = if is_listening {

@@ -127,7 +127,7 @@ fn a_long_reply_may_arrive_byte_by_byte() {
     let (text, zeros) = ("x".repeat(300_000), "0".repeat(300_000));
     for reply in [format!("+{text}\r\n"), format!("${zeros}300000\r\n{text}\r\n")] {
         let response = respond(&mut awaiting(1 << 20), reply.as_bytes(), &mut Vec::new());
-        assert!(response == format!("ok \"{text}\""));
+        assert_eq!(response, format!("ok \"{text}\""));
     }
 }
 

@@ -164,11 +164,7 @@ pub(super) fn failed_endpoints(trials: &[Judgement]) -> Option<String> {
 }
 
 fn describe_failed_group(group: &Group) -> String {
-    let cause = group
-        .failures
-        .first()
-        .map(FailureCount::label)
-        .unwrap_or_default();
+    let cause = group.failures.first().map_or_default(FailureCount::label);
     let mostly = if group.failures.len() > 1 { "mostly " } else { "" };
     let mut request: String = group.request.chars().take(60).collect();
     if !request.is_empty() {

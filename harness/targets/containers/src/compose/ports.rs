@@ -53,7 +53,7 @@ impl Clients {
             url,
             settings: json!([settings, variables]),
             runs_host_programs: has_commands || service.client.driver.is_some(),
-            shared: rest.compose.map(|compose| compose.shared).unwrap_or_default(),
+            shared: rest.compose.map_or_default(|compose| compose.shared),
         }
     }
 

@@ -154,7 +154,7 @@ impl Interceptors {
         let intercepted = |(route, index): (usize, usize)| {
             let link = &self.links[index];
             let peer = self.fleet.index(&link.from).map(|peer| &instances[peer]);
-            let mut client = peer.map(ipv4_addresses).unwrap_or_default();
+            let mut client = peer.map_or_default(ipv4_addresses);
             if client.is_empty()
                 && let Some(previous_spec) = previous_spec
             {

@@ -209,8 +209,7 @@ impl<'a> PacketFault<'a> {
         let counts = self
             .injected
             .as_ref()
-            .map(|injected| injected.counts())
-            .unwrap_or_default();
+            .map_or_default(|injected| injected.counts());
         let mut has_probed = false;
         for rule in &self.rules {
             let (client, server) = (rule.client, rule.server);

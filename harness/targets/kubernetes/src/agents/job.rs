@@ -92,7 +92,7 @@ impl Job {
                 let Change::Applied(pod) = change else {
                     return Err("a pod was deleted".to_owned());
                 };
-                let has_ended = pods::has_ended(&pod, jiff::Timestamp::now());
+                let has_ended = pods::has_ended(&pod, k8s_openapi::jiff::Timestamp::now());
                 let addresses = pods::addresses(&pod);
                 let state = pods::state(&pod);
                 if state.started && !addresses.is_empty() {

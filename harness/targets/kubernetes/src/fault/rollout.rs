@@ -60,7 +60,8 @@ impl Fault for Rollout<'_> {
         let name = &self.cluster.workload.object;
         let server = &self.cluster.server;
         // Any new value makes the controller replace the pods; the key is kubectl's.
-        let annotations = json!({ "kubectl.kubernetes.io/restartedAt": jiff::Timestamp::now().to_string() });
+        let annotations =
+            json!({ "kubectl.kubernetes.io/restartedAt": k8s_openapi::jiff::Timestamp::now().to_string() });
         let change = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
         let api = server.workloads(name);
         let patched = server.call(

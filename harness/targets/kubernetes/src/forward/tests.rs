@@ -48,7 +48,6 @@ impl Fixture {
     }
 
     /// A client that has received a byte through its tunnel, and the API server's end of that tunnel.
-    #[expect(clippy::result_large_err, reason = "the library defines the callback's type")]
     async fn connect_through(&self) -> (TcpStream, WebSocketStream<TcpStream>) {
         let mut client = self.connect().await;
         let (socket, _) = self.api_server.accept().await.unwrap();

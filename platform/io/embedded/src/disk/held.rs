@@ -1,11 +1,11 @@
 //! An overlay of writes that are not in the file yet.
 
 use std::collections::BTreeMap;
-use std::io::{Error as IoError, ErrorKind, Result as IoResult};
+use std::io::{Error as IoError, ErrorKind};
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// Bytes of a block of the overlay; one page.
 const BLOCK_BYTES: usize = 4096;
@@ -50,10 +50,15 @@ impl Overlay {
         }
     }
 
-    pub(super) fn read(&self, file: &impl StorageBackend, offset: u64, out: &mut [u8]) -> IoResult<()> {
+    pub(super) fn read(
+        &self,
+        file: &impl StorageBackend,
+        offset: u64,
+        out: &mut [u8],
+    ) -> Result<(), BackendError> {
         let end = offset + out.len() as u64;
         if end > self.len {
-            return Err(IoError::from(ErrorKind::UnexpectedEof));
+            return Err(IoError::from(ErrorKind::UnexpectedEof).into());
         }
 
         let available = self.valid_len.saturating_sub(offset).min(out.len() as u64) as usize;
@@ -74,7 +79,12 @@ impl Overlay {
         Ok(())
     }
 
-    pub(super) fn write(&mut self, file: &impl StorageBackend, offset: u64, data: &[u8]) -> IoResult<()> {
+    pub(super) fn write(
+        &mut self,
+        file: &impl StorageBackend,
+        offset: u64,
+        data: &[u8],
+    ) -> Result<(), BackendError> {
         let end = offset + data.len() as u64;
         self.len = self.len.max(end);
 
@@ -101,7 +111,11 @@ impl Overlay {
     }
 
     /// Writes about half of the sectors to the file, like a disk that reorders writes; returns the number of bytes written.
-    pub(super) fn write_random_sectors(&self, file: &impl StorageBackend, seed: u64) -> IoResult<u64> {
+    pub(super) fn write_random_sectors(
+        &self,
+        file: &impl StorageBackend,
+        seed: u64,
+    ) -> Result<u64, BackendError> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut survived = 0;
         for (block_offset, bytes) in &self.blocks {

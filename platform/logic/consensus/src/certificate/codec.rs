@@ -148,7 +148,7 @@ impl Reader<'_> {
                 if length > MAX_SIGNATURE {
                     return None;
                 }
-                let signature = Signature::from_slice(self.take(length)?);
+                let signature = Signature::from(self.take(length)?);
                 Some(Vote { member, signature })
             })
             .collect()

@@ -294,7 +294,7 @@ fn certificates_round_trip_in_both_suites() {
 fn the_suite_decides_how_long_the_digest_is() {
     let digest = crate::job_digest(Suite::Report, &job(1));
     assert_eq!(digest.0[16..], [0; 16]);
-    assert!(keys(Suite::Report, 0).sign(b"x").len() == 256);
+    assert_eq!(keys(Suite::Report, 0).sign(b"x").len(), 256);
 }
 
 proptest! {

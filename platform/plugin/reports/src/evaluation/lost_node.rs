@@ -96,7 +96,7 @@ pub(super) fn trials_table(comparison: &Comparison, arms: &[Arm]) -> Table {
             let waits = waits
                 .iter()
                 .map(|metric| show_wait(metric.arms[index].values[pair]));
-            let counts = COUNTS.map(|(.., count)| count(run).map(unit::count).unwrap_or_default());
+            let counts = COUNTS.map(|(.., count)| count(run).map_or_default(unit::count));
             let kill = run
                 .report
                 .trials

@@ -256,7 +256,7 @@ impl EvaluationSection {
         for (key, _, count) in counts.filter(|(key, ..)| self.loses_node() || *key == "wrong") {
             for arm in &self.arms {
                 for (pair, run) in (1..).zip(&arm.runs) {
-                    let value = count(run).map(|value| value.to_string()).unwrap_or_default();
+                    let value = count(run).map_or_default(|value| value.to_string());
                     csv += &format!("{key},{},{pair},{},{value}\n", arm.label, run.seed);
                 }
             }
@@ -455,7 +455,7 @@ fn csv_lines(key: &str, arm: &Arm, estimate: &Estimate) -> Vec<String> {
     let trials = (1..).zip(&arm.runs).zip(&estimate.values);
     trials
         .map(|((pair, run), value)| {
-            let value = value.map(|value| value.to_string()).unwrap_or_default();
+            let value = value.map_or_default(|value| value.to_string());
             format!("{key},{},{pair},{},{value}\n", arm.label, run.seed)
         })
         .collect()

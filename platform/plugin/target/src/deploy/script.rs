@@ -68,9 +68,7 @@ impl Script {
         let stdout_reader = child.stdout.take().map(|mut pipe| {
             std::thread::spawn(move || {
                 let mut stdout = String::new();
-                pipe.read_to_string(&mut stdout)
-                    .map(|_| stdout)
-                    .unwrap_or_default()
+                pipe.read_to_string(&mut stdout).map_or_default(|_| stdout)
             })
         });
 

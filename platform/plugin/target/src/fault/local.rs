@@ -279,9 +279,7 @@ fn exit_reason(status: &LocalStatus, victim: &Victim, process: u32) -> Option<St
             .iter()
             .find(|pod_status| pod_status.pod.name == victim.pod)
     };
-    let reason = pod_status
-        .map(|pod_status| pod_status.exit_reason.clone())
-        .unwrap_or_default();
+    let reason = pod_status.map_or_default(|pod_status| pod_status.exit_reason.clone());
     Some(if reason.is_empty() {
         "reaped".to_owned()
     } else {

@@ -221,9 +221,7 @@ impl Builder<'_> {
         let (Some((text, node)), Some(each)) = (&entry.keys.condition, entry.keys.each.first()) else {
             return false;
         };
-        let names = Check::try_from(text.clone())
-            .map(|check| check.names())
-            .unwrap_or_default();
+        let names = Check::try_from(text.clone()).map_or_default(|check| check.names());
 
         let is_tested = names
             .iter()

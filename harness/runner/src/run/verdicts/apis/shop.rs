@@ -75,7 +75,7 @@ impl Item {
     }
 
     fn real(&self) -> Fields {
-        self.stored.last().map(|(_, fields)| *fields).unwrap_or_default()
+        self.stored.last().map_or_default(|(_, fields)| *fields)
     }
 }
 
@@ -197,7 +197,7 @@ impl<'a> Shop<'a> {
             state.items[*index].stored.pop();
         }
         for item in &mut state.items {
-            let first = item.stored.first().map(|(_, fields)| *fields).unwrap_or_default();
+            let first = item.stored.first().map_or_default(|(_, fields)| *fields);
             for (_, fields) in &mut item.stored {
                 match self.case.defect {
                     Some(Defect::RevertsUpdates) => {

@@ -111,7 +111,7 @@ fn the_largest_exchange_fits_a_message_of_sqs() {
     // The rest is room for a certificate.
     assert!(body.len() < (1 << 20) - (64 << 10), "{}", body.len());
     let answer: AnswerMessage = serde_json::from_str(&body).unwrap();
-    assert!(answer.response() == Some(&largest_response()));
+    assert_eq!(answer.response(), Some(&largest_response()));
     assert_eq!(answer.output.unwrap().logs[0].function, "f");
 }
 
