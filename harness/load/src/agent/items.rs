@@ -4,7 +4,8 @@
 
 use tally_agents::{Data, Harness, SealingKey};
 
-use crate::requests::{BoundLoads, Version};
+use crate::read_back::items::Version;
+use crate::requests::BoundLoads;
 
 /// The kind of [`Data`] that holds an item.
 pub(crate) const KIND: u8 = 2;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tally_base::nanos;
 use tally_history::Doubt;
 
-use crate::requests::ReadBackCheck;
+use super::ReadBackCheck;
 
 /// By how much a backlog can lengthen the wait.
 const MAX_BACKLOG_WAIT: Duration = Duration::from_mins(5);
