@@ -13,6 +13,7 @@ mod skip;
 mod ci;
 mod documents;
 mod fuzz;
+mod key_effects;
 mod manifests;
 mod report_map;
 mod tidy;

@@ -1,7 +1,6 @@
 //! Tests of the platform's keys and experiments, in one executable because each takes time to link.
 
 mod catalog;
-mod effect;
 mod expectation;
 mod faults;
 mod fixtures;

@@ -1,7 +1,5 @@
 //! No key is silently ignored: each changes the experiment, or is refused where it has no effect.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod cluster;
 mod grpc;
 mod models;
