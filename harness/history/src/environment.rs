@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 
+use procfs::{Current as _, LoadAverage, Meminfo};
 use serde::{Deserialize, Serialize};
 
 use crate::record::SCHEMA_VERSION;
@@ -71,9 +72,7 @@ impl Environment {
             kernel: read_trimmed("/proc/sys/kernel/osrelease").map(|release| format!("Linux {release}")),
             cpu: read_trimmed("/proc/cpuinfo").and_then(|text| cpu_model(&text)),
             cores: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
-            memory: field_of_file("/proc/meminfo", "MemTotal")
-                .and_then(|text| text.trim_end_matches(" kB").parse::<u64>().ok())
-                .map(|kib| kib * 1024),
+            memory: Meminfo::current().ok().map(|memory| memory.mem_total),
             governor: read_trimmed("/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"),
             load_before: load_average(),
             load_after: None,
@@ -83,20 +82,15 @@ impl Environment {
 
 /// The load averages over 1, 5 and 15 minutes.
 pub fn load_average() -> Option<[f64; 3]> {
-    let text = read_trimmed("/proc/loadavg")?;
-    let mut parts = text.split_whitespace().map(str::parse);
-    let mut next = || parts.next()?.ok();
-    Some([next()?, next()?, next()?])
+    let load = LoadAverage::current().ok()?;
+    // The kernel gives two decimals, which a widened `f32` would not keep.
+    Some([load.one, load.five, load.fifteen].map(|value| (f64::from(value) * 100.0).round() / 100.0))
 }
 
 fn read_trimmed(path: &str) -> Option<String> {
     std::fs::read_to_string(path)
         .ok()
         .map(|text| text.trim().to_owned())
-}
-
-fn field_of_file(path: &str, name: &str) -> Option<String> {
-    field_of_text(&read_trimmed(path)?, name)
 }
 
 /// The first value for `name` in a text of `name : value` lines.

@@ -333,10 +333,8 @@ pub(crate) fn this_process() -> (u32, Option<u64>) {
     (std::process::id(), process_start(std::process::id()))
 }
 
-/// When process `id` was started, in clock ticks since boot (field 22 of `/proc/ID/stat`, proc_pid_stat(5)).
+/// When process `id` was started, in clock ticks since boot.
 fn process_start(id: u32) -> Option<u64> {
-    let text = std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    // Field 2 is the program's name in parentheses, which may contain spaces. `rest` begins with field 3.
-    let (_, rest) = text.rsplit_once(')')?;
-    rest.split_whitespace().nth(19)?.parse().ok()
+    let process = procfs::process::Process::new(id as i32).ok()?;
+    Some(process.stat().ok()?.starttime)
 }

@@ -13,8 +13,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use procfs::net::TcpState;
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, Socket, Type};
+use tally_supervisor::tcp_sockets;
 
 use crate::fault::{Action, Counts, Fault, Rule};
 use crate::layout::{Host, Layout};
@@ -273,44 +275,13 @@ impl Worker {
 
 /// The incoming flows of the TCP connections that are established in the network of this thread.
 fn open_connections() -> Vec<Flow> {
-    let tables =
-        ["tcp", "tcp6"].map(|table| std::fs::read_to_string(format!("/proc/thread-self/net/{table}")));
-    tables
-        .iter()
-        .flatten()
-        .flat_map(|text| text.lines())
-        .filter_map(established_flow)
+    let sockets = tcp_sockets("thread-self").into_iter().flatten();
+    sockets
+        .filter(|socket| socket.state == TcpState::Established)
+        .map(|socket| Flow {
+            protocol: TCP,
+            source: socket.remote_address,
+            destination: socket.local_address,
+        })
         .collect()
-}
-
-/// Parses an address of `/proc/net/tcp`, such as `0100007F:1F90` for `127.0.0.1:8080`. The IP address is printed as 32-bit
-/// hexadecimal words in native byte order.
-fn parse_proc_address(text: &str) -> Option<SocketAddr> {
-    let (host, port) = text.split_once(':')?;
-    let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    let bytes = (0..host.len())
-        .step_by(8)
-        .map(word)
-        .collect::<Option<Vec<_>>>()?
-        .concat();
-    let ip = <[u8; 4]>::try_from(&bytes[..])
-        .map(IpAddr::from)
-        .or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
-    Some(SocketAddr::new(
-        ip.ok()?.to_canonical(),
-        u16::from_str_radix(port, 16).ok()?,
-    ))
-}
-
-/// The incoming flow of a line of `/proc/net/tcp`, if its connection is established.
-fn established_flow(line: &str) -> Option<Flow> {
-    // State 01 is `TCP_ESTABLISHED`.
-    let [_, local, peer, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
-        return None;
-    };
-    Some(Flow {
-        protocol: TCP,
-        source: parse_proc_address(peer)?,
-        destination: parse_proc_address(local)?,
-    })
 }

@@ -331,7 +331,7 @@ impl Programs {
         states
             .filter(|(_, state)| state.program == name)
             .flat_map(|(index, _)| self.tree(index))
-            .any(|process| is_listening(Path::new(&format!("/proc/{}", process.id))))
+            .any(|process| is_listening(process.id))
     }
 
     /// Polls every instance until it is ready. `ready` returns why an instance is not; it may block, but not forever.

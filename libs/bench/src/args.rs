@@ -1,234 +1,166 @@
 //! Parses the flags of cargo, libtest, nextest and criterion, and our own.
 
-use std::process::ExitCode;
-use std::str::FromStr;
+use clap::builder::RangedU64ValueParser;
+use clap::{Parser, value_parser};
 
-use crate::console::{note, print};
-
-const HELP: &str = "\
-Usage: cargo bench [FILTER] [-- FILTER... OPTION...]
-
-Runs the benchmarks whose name contains a FILTER, or all of them.
-
-  --list                     List the benchmarks instead of running them
-  --test                     Run each one briefly, to check that it works
-  --exact                    A FILTER is a whole name
-  --skip TEXT                Leave out names that contain TEXT
-  --include-ignored          Also run the slow benchmarks, which otherwise need a FILTER
-  --ignored                  Run only the slow benchmarks
-  --quick                    Measure for a shorter time
-  --save-baseline NAME       Save the results
-  --baseline NAME            Compare with saved results
-  --baseline-lenient NAME    The same, but a missing baseline is no error
-  --noise-threshold SHARE    Smallest change that counts as one
-  --quiet, --verbose         Print less, or more
-  --trials N                 workloads: trials of each workload
-  --bursts N                 reaction: bursts for each operation
-  --seeds N, --start SECONDS scaling: seeds for each trace; the time that a worker takes to start
-  --millis N                 agreement: length of each measurement
-
-Criterion's options for sampling, such as --sample-size, apply to the microbenchmarks.";
-
-/// What a flag accepts. Criterion's flags are validated here too, because it panics on a value out of range.
-#[derive(Clone, Copy)]
-enum Value {
-    None,
-    Text,
-    /// Becomes a file name.
-    Name,
-    /// A whole number from the first bound to the second, inclusive.
-    Count(u32, u32),
-    /// A number strictly between the two bounds.
-    Number(f64, f64),
-    OneOf(&'static [&'static str]),
-}
-
-const FLAGS: &[(&str, Value)] = &[
-    ("--bench", Value::None),
-    ("--test", Value::None),
-    ("--list", Value::None),
-    ("--help", Value::None),
-    ("--exact", Value::None),
-    ("--skip", Value::Text),
-    ("--ignored", Value::None),
-    ("--include-ignored", Value::None),
-    ("--quick", Value::None),
-    ("--quiet", Value::None),
-    ("--verbose", Value::None),
-    ("--save-baseline", Value::Name),
-    ("--baseline", Value::Name),
-    ("--baseline-lenient", Value::Name),
-    ("--discard-baseline", Value::None),
-    // The lower bound is exclusive, so it lies just below 0 to allow 0 itself.
-    ("--noise-threshold", Value::Number(-f64::MIN_POSITIVE, 1.0)),
-    ("--trials", Value::Count(1, 1_000)),
-    ("--bursts", Value::Count(1, 500)),
-    ("--seeds", Value::Count(1, 10_000)),
-    ("--start", Value::Number(0.0, 3_600.0)),
-    ("--millis", Value::Count(1, 600_000)),
-    // Passed on to criterion.
-    ("--color", Value::OneOf(&["auto", "always", "never"])),
-    ("--output-format", Value::OneOf(&["criterion", "bencher"])),
-    ("--sample-size", Value::Count(10, 1_000_000)),
-    ("--nresamples", Value::Count(1, 10_000_000)),
-    ("--warm-up-time", Value::Number(1e-6, 3_600.0)),
-    ("--measurement-time", Value::Number(1e-6, 3_600.0)),
-    ("--profile-time", Value::Count(1, 3_600)),
-    ("--confidence-level", Value::Number(0.0, 1.0)),
-    ("--significance-level", Value::Number(0.0, 1.0)),
-    // Tools pass these; they change nothing here.
-    ("--format", Value::Text),
-    ("--test-threads", Value::Text),
-    ("--logfile", Value::Text),
-    ("--plotting-backend", Value::Text),
-    ("-Z", Value::Text),
-    ("--noplot", Value::None),
-    ("--nocapture", Value::None),
-    ("--show-output", Value::None),
-];
-
-const ALIASES: &[(&str, &str)] = &[
-    ("-h", "--help"),
-    ("-q", "--quiet"),
-    ("-v", "--verbose"),
-    ("-s", "--save-baseline"),
-    ("-b", "--baseline"),
-    ("-c", "--color"),
-    ("-n", "--noplot"),
-    ("--colour", "--color"),
-    ("--no-capture", "--nocapture"),
-];
-
-impl Value {
-    /// What was expected, if `text` does not fit.
-    fn unmet_expectation(self, text: &str) -> Option<String> {
-        let is_name_char = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        let (fits, expected) = match self {
-            Self::None => (false, "no value".to_owned()),
-            Self::Text => return None,
-            Self::Name => (
-                (1..=64).contains(&text.len())
-                    && !text.starts_with(['.', '-'])
-                    && text.chars().all(is_name_char),
-                "a name of up to 64 letters, digits, `-`, `_` and `.`".to_owned(),
-            ),
-            Self::Count(min, max) => (
-                text.parse().is_ok_and(|count| (min..=max).contains(&count)),
-                format!("a whole number from {min} to {max}"),
-            ),
-            Self::Number(low, high) => (
-                text.parse()
-                    .is_ok_and(|number: f64| low < number && number < high),
-                // `abs` keeps a bound just below zero from being printed as "-0".
-                format!("a number between {:.0} and {high}", low.abs()),
-            ),
-            Self::OneOf(words) => (words.contains(&text), format!("one of {}", words.join(", "))),
-        };
-        (!fits).then_some(expected)
-    }
-}
-
-/// A parsed command line. Every value in it has been validated.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Runs the benchmarks whose name contains a FILTER, or all of them.
+///
+/// Criterion's options for sampling, such as --sample-size, apply to the microbenchmarks.
+#[derive(Clone, Debug, Parser)]
+#[command(bin_name = "cargo bench --", args_override_self = true)]
 pub struct Args {
+    #[arg(value_name = "FILTER")]
     filters: Vec<String>,
-    /// Each flag by its long name, with its value or an empty text.
-    flags: Vec<(&'static str, String)>,
+    /// Cargo passes it.
+    #[arg(long, hide = true)]
+    bench: bool,
+    /// List the benchmarks instead of running them
+    #[arg(long)]
+    pub list: bool,
+    /// Run each one briefly, to check that it works
+    #[arg(long)]
+    test: bool,
+    /// A FILTER is a whole name
+    #[arg(long)]
+    exact: bool,
+    /// Leave out names that contain TEXT
+    #[arg(long, value_name = "TEXT")]
+    skip: Vec<String>,
+    /// Also run the slow benchmarks, which otherwise need a FILTER
+    #[arg(long)]
+    include_ignored: bool,
+    /// Run only the slow benchmarks
+    #[arg(long)]
+    ignored: bool,
+    /// Measure for a shorter time
+    #[arg(long)]
+    pub quick: bool,
+    /// Save the results
+    #[arg(long, short, value_name = "NAME", value_parser = file_name)]
+    pub save_baseline: Option<String>,
+    /// Compare with saved results
+    #[arg(long, short, value_name = "NAME", value_parser = file_name)]
+    pub baseline: Option<String>,
+    /// The same, but a missing baseline is no error
+    #[arg(long, value_name = "NAME", value_parser = file_name)]
+    pub baseline_lenient: Option<String>,
+    /// Do not save the results
+    #[arg(long)]
+    pub discard_baseline: bool,
+    /// Smallest change that counts as one
+    // The lower bound is exclusive, so it lies just below 0 to allow 0 itself.
+    #[arg(long, value_name = "SHARE", value_parser = between(-f64::MIN_POSITIVE, 1.0))]
+    pub noise_threshold: Option<f64>,
+    /// Print less
+    #[arg(long, short)]
+    pub quiet: bool,
+    /// Print more
+    #[arg(long, short)]
+    pub verbose: bool,
+    /// workloads: trials of each workload
+    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000))]
+    pub trials: Option<usize>,
+    /// reaction: bursts for each operation
+    #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..=500))]
+    pub bursts: Option<usize>,
+    /// scaling: seeds for each trace
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=10_000))]
+    pub seeds: Option<u64>,
+    /// scaling: the time that a worker takes to start
+    #[arg(long, value_name = "SECONDS", value_parser = between(0.0, 3_600.0))]
+    pub start: Option<f64>,
+    /// agreement: length of each measurement
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=600_000))]
+    pub millis: Option<u64>,
+    #[command(flatten)]
+    pub(crate) criterion: CriterionFlags,
+    /// Test runners pass these; they change nothing here.
+    #[arg(long = "format", short = 'Z', aliases = ["test-threads", "logfile", "plotting-backend"], hide = true)]
+    _ignored_values: Vec<String>,
+    /// These too.
+    #[arg(long = "noplot", short = 'n', aliases = ["nocapture", "no-capture", "show-output"], hide = true)]
+    _ignored_switches: bool,
+}
+
+// These are passed on. They are validated here, because criterion panics on a value out of range.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Criterion's options")]
+pub(crate) struct CriterionFlags {
+    #[arg(long, short, alias = "colour", value_parser = ["auto", "always", "never"])]
+    pub(crate) color: Option<String>,
+    #[arg(long, value_parser = ["criterion", "bencher"])]
+    pub(crate) output_format: Option<String>,
+    #[arg(long, value_parser = value_parser!(u32).range(10..=1_000_000))]
+    pub(crate) sample_size: Option<u32>,
+    #[arg(long, value_parser = value_parser!(u32).range(1..=10_000_000))]
+    pub(crate) nresamples: Option<u32>,
+    #[arg(long, value_parser = between(1e-6, 3_600.0))]
+    pub(crate) warm_up_time: Option<f64>,
+    #[arg(long, value_parser = between(1e-6, 3_600.0))]
+    pub(crate) measurement_time: Option<f64>,
+    #[arg(long, value_parser = value_parser!(u32).range(1..=3_600))]
+    pub(crate) profile_time: Option<u32>,
+    #[arg(long, value_parser = between(0.0, 1.0))]
+    pub(crate) confidence_level: Option<f64>,
+    #[arg(long, value_parser = between(0.0, 1.0))]
+    pub(crate) significance_level: Option<f64>,
+}
+
+fn file_name(text: &str) -> Result<String, &'static str> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let fits =
+        (1..=64).contains(&text.len()) && !text.starts_with(['.', '-']) && text.chars().all(is_allowed);
+    fits.then(|| text.to_owned())
+        .ok_or("expected up to 64 letters, digits, `-`, `_` and `.`")
+}
+
+/// Parses a number strictly between the bounds.
+fn between(low: f64, high: f64) -> impl Fn(&str) -> Result<f64, String> + Clone {
+    move |text| {
+        let number = text.parse().ok().filter(|number| low < *number && *number < high);
+        // `abs` keeps a bound just below zero from being printed as "-0".
+        number.ok_or_else(|| format!("expected a number between {:.0} and {high}", low.abs()))
+    }
 }
 
 impl Args {
-    /// Parses the arguments of this process.
-    ///
-    /// # Errors
-    /// The exit code, after the help or an error message was printed.
-    pub fn from_env() -> Result<Self, ExitCode> {
-        let words = std::env::args_os().skip(1);
-        match Self::parse(words.map(|word| word.to_string_lossy().into_owned())) {
-            Ok(args) if args.has("--help") => {
-                print(HELP);
-                Err(ExitCode::SUCCESS)
-            }
-            Ok(args) => Ok(args),
-            Err(message) => {
-                note(&format!("error: {message}\nhelp: cargo bench -- --help"));
-                Err(ExitCode::from(2))
-            }
-        }
+    /// Parses the arguments of this process. Exits after printing the help or an error.
+    pub fn from_env() -> Self {
+        // After a stray `--`, the `--bench` that cargo appends would be a filter.
+        Self::parse_from(std::env::args_os().filter(|word| word != "--"))
     }
 
-    /// Parses arguments, without the program's name.
-    ///
-    /// # Errors
-    /// An unknown flag, or a missing or invalid value.
-    pub fn parse(words: impl IntoIterator<Item = String>) -> Result<Self, String> {
-        let mut args = Self::default();
-        let mut words = words.into_iter();
-        while let Some(word) = words.next() {
-            if word == "--" {
-                continue;
-            }
-            if !word.starts_with('-') {
-                args.filters.push(word);
-                continue;
-            }
-            let (typed, inline_value) = match word.split_once('=') {
-                Some((flag, value)) => (flag, Some(value.to_owned())),
-                // An unstable option with its value attached, such as `-Zunstable-options`, is ignored.
-                None if word.len() > 2 && word.starts_with("-Z") => continue,
-                None => (word.as_str(), None),
-            };
-            let alias = ALIASES.iter().find(|(alias, _)| *alias == typed);
-            let long = alias.map_or(typed, |(_, long)| long);
-            let known = FLAGS.iter().find(|(flag, _)| *flag == long);
-            let &(flag, kind) = known.ok_or(format!("unknown flag `{typed}`"))?;
-            if matches!(kind, Value::None) && inline_value.is_none() {
-                args.flags.push((flag, String::new()));
-                continue;
-            }
-            // Cargo appends `--bench`, which must not stand in for a missing value.
-            let value = inline_value.or_else(|| words.next().filter(|next| !next.starts_with("--")));
-            let value = value.ok_or(format!("{flag} needs a value"))?;
-            if let Some(expected) = kind.unmet_expectation(&value) {
-                return Err(format!("{flag} takes {expected}, not `{value}`"));
-            }
-            args.flags.push((flag, value));
-        }
-        Ok(args)
-    }
-
-    /// Whether a flag was given, by its long name.
-    pub fn has(&self, flag: &str) -> bool {
-        self.flags.iter().any(|(name, _)| *name == flag)
-    }
-
-    /// The last value of a flag.
-    pub fn value<T: FromStr>(&self, flag: &str) -> Option<T> {
-        let (_, value) = self.flags.iter().rfind(|(name, _)| *name == flag)?;
-        value.parse().ok()
+    #[cfg(test)]
+    pub(crate) fn from_line(line: &str) -> Result<Self, clap::Error> {
+        Self::try_parse_from(["bench"].into_iter().chain(line.split_whitespace()))
     }
 
     /// True under `cargo bench`. False under `cargo test --benches` and `cargo bench -- --test`, which only check that it works.
-    pub fn measures(&self) -> bool {
-        self.has("--bench") && !self.has("--test")
+    pub const fn measures(&self) -> bool {
+        self.bench && !self.test
     }
 
     /// Whether the filters select the benchmark `name`.
     pub fn selects(&self, name: &str) -> bool {
-        !self.has("--ignored") && self.matches(name)
+        !self.ignored && self.matches(name)
     }
 
     /// Whether the slow benchmark `name` is selected. It is measured only if a filter or a flag asks for it, but tested
     /// and listed like any other.
     pub(crate) fn selects_slow(&self, name: &str) -> bool {
-        let is_requested = !self.filters.is_empty() || self.has("--ignored") || self.has("--include-ignored");
-        self.matches(name) && (is_requested || !self.measures() || self.has("--list"))
+        let is_requested = !self.filters.is_empty() || self.ignored || self.include_ignored;
+        self.matches(name) && (is_requested || !self.measures() || self.list)
     }
 
     fn matches(&self, name: &str) -> bool {
-        let exact = self.has("--exact");
-        let fits = |text: &String| if exact { name == text } else { name.contains(text) };
-        let mut skips = self.flags.iter().filter(|(flag, _)| *flag == "--skip");
-        (self.filters.is_empty() || self.filters.iter().any(fits)) && !skips.any(|(_, text)| fits(text))
+        let fits = |text: &String| {
+            if self.exact {
+                name == text
+            } else {
+                name.contains(text)
+            }
+        };
+        (self.filters.is_empty() || self.filters.iter().any(fits)) && !self.skip.iter().any(fits)
     }
 }
 
@@ -236,24 +168,21 @@ impl Args {
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Result<Args, String> {
-        Args::parse(line.split_whitespace().map(str::to_owned))
-    }
-
     #[test]
     fn only_bench_without_test_measures() {
         for (line, measures) in [("", false), ("--bench", true), ("--test --bench", false)] {
-            assert_eq!(parse(line).unwrap().measures(), measures, "{line}");
+            assert_eq!(Args::from_line(line).unwrap().measures(), measures, "{line}");
         }
     }
 
     #[test]
     fn a_value_is_never_a_filter() {
         let args =
-            parse("--color never --format=terse burst --trials 7 -s main -Z unstable-options").unwrap();
+            Args::from_line("--color never --format=terse burst --trials 7 -s main -Z unstable-options")
+                .unwrap();
         assert_eq!(args.filters, ["burst"]);
-        assert_eq!(args.value("--trials"), Some(7));
-        assert_eq!(args.value("--save-baseline"), Some("main".to_owned()));
+        assert_eq!(args.trials, Some(7));
+        assert_eq!(args.save_baseline, Some("main".to_owned()));
     }
 
     #[test]
@@ -272,7 +201,10 @@ mod tests {
             "--list=yes",
         ] {
             let flag = line.split([' ', '=']).next().unwrap();
-            assert!(parse(line).unwrap_err().contains(flag), "{line}");
+            assert!(
+                Args::from_line(line).unwrap_err().to_string().contains(flag),
+                "{line}"
+            );
         }
     }
 
@@ -292,7 +224,7 @@ mod tests {
             ("--include-ignored", true),
         ] {
             assert_eq!(
-                parse(line).unwrap().selects("workloads/burst"),
+                Args::from_line(line).unwrap().selects("workloads/burst"),
                 selected,
                 "{line}"
             );
@@ -311,7 +243,7 @@ mod tests {
             ("--bench --include-ignored", true),
         ] {
             assert_eq!(
-                parse(line).unwrap().selects_slow("faults/kills"),
+                Args::from_line(line).unwrap().selects_slow("faults/kills"),
                 selected,
                 "{line}"
             );

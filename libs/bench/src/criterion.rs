@@ -3,6 +3,7 @@
 //! Criterion takes its mode only from the arguments of its process, rejects flags that it does not know, and reads a filter as a
 //! regular expression. So the suite runs in a child process, whose arguments are made here.
 
+use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -13,18 +14,6 @@ use crate::runner::{Benchmark, run_selected, target_directory};
 
 /// Set in the child process.
 const CHILD_ENV: &str = "TALLY_BENCH_CRITERION";
-const FORWARDED_FLAGS: &[&str] = &[
-    "--color",
-    "--output-format",
-    "--sample-size",
-    "--nresamples",
-    "--warm-up-time",
-    "--measurement-time",
-    "--profile-time",
-    "--noise-threshold",
-    "--confidence-level",
-    "--significance-level",
-];
 
 /// The `main` of an executable whose `suite` calls `Criterion::configure_from_args`. Its benchmarks are named `GROUP/ID`;
 /// `others` do not use criterion.
@@ -33,10 +22,7 @@ pub fn run_criterion(group: &str, suite: fn(), others: Vec<Benchmark<'_>>) -> Ex
         suite();
         return ExitCode::SUCCESS;
     }
-    let args = match Args::from_env() {
-        Ok(args) => args,
-        Err(exit) => return exit,
-    };
+    let args = Args::from_env();
     match select_and_run(group, &args) {
         Ok(exit) if exit == ExitCode::SUCCESS => run_selected(&args, others),
         Ok(exit) => exit,
@@ -68,15 +54,15 @@ fn select_and_run(group: &str, args: &Args) -> io::Result<ExitCode> {
         .filter_map(|line| line.strip_suffix(": benchmark"))
         .filter(|id| args.selects(&format!("{group}/{id}")))
         .collect();
-    if ids.is_empty() || args.has("--list") {
+    if ids.is_empty() || args.list {
         for id in ids {
             print(&format!("{group}/{id}: benchmark"));
         }
         return Ok(ExitCode::SUCCESS);
     }
-    if let Some(name) = args.value::<String>("--baseline")
+    if let Some(name) = &args.baseline
         && args.measures()
-        && !has_directory(&results_directory, &name)
+        && !has_directory(&results_directory, name)
     {
         note(&format!(
             "error: there is no baseline `{name}`; make it with --save-baseline"
@@ -110,27 +96,34 @@ fn options(args: &Args) -> Vec<String> {
     if !args.measures() {
         return vec!["--test".to_owned()];
     }
-    let forward_with_value =
-        |flag: &str, new_name: &str| Some(format!("{new_name}={}", args.value::<String>(flag)?));
-    let forward_switch = |flag: &str| args.has(flag).then(|| flag.to_owned());
-    let mut options = vec!["--bench".to_owned()];
-    options.extend(
-        FORWARDED_FLAGS
-            .iter()
-            .filter_map(|flag| forward_with_value(flag, flag)),
-    );
-    options.extend(forward_switch("--verbose").or_else(|| forward_switch("--quiet")));
-    if !args.has("--sample-size") {
-        options.extend(forward_switch("--quick"));
+    fn flag(name: &str, value: Option<impl Display>) -> Option<String> {
+        value.map(|value| format!("--{name}={value}"))
     }
-    options.extend(
+    let switch = |name: &str, is_set: bool| is_set.then(|| format!("--{name}"));
+    let own = &args.criterion;
+    let options = [
+        switch("bench", true),
+        flag("color", own.color.as_ref()),
+        flag("output-format", own.output_format.as_ref()),
+        flag("sample-size", own.sample_size),
+        flag("nresamples", own.nresamples),
+        flag("warm-up-time", own.warm_up_time),
+        flag("measurement-time", own.measurement_time),
+        flag("profile-time", own.profile_time),
+        flag("noise-threshold", args.noise_threshold),
+        flag("confidence-level", own.confidence_level),
+        flag("significance-level", own.significance_level),
+        switch("verbose", args.verbose).or(switch("quiet", args.quiet)),
+        switch("quick", args.quick && own.sample_size.is_none()),
         // With `--baseline`, criterion panics on a benchmark that is newer than the baseline.
-        forward_with_value("--baseline", "--baseline-lenient")
-            .or_else(|| forward_with_value("--baseline-lenient", "--baseline-lenient"))
-            .or_else(|| forward_with_value("--save-baseline", "--save-baseline"))
-            .or_else(|| forward_switch("--discard-baseline")),
-    );
-    options
+        flag(
+            "baseline-lenient",
+            args.baseline.as_ref().or(args.baseline_lenient.as_ref()),
+        )
+        .or(flag("save-baseline", args.save_baseline.as_ref()))
+        .or(switch("discard-baseline", args.discard_baseline)),
+    ];
+    options.into_iter().flatten().collect()
 }
 
 /// Whether there is a directory `name` at any depth below `root`. Criterion stores a baseline as such directories.
@@ -153,7 +146,7 @@ mod tests {
             ("--bench --quick --sample-size 10", "--bench --sample-size=10"),
             ("--bench -s new -b old", "--bench --baseline-lenient=old"),
         ] {
-            let args = Args::parse(line.split(' ').map(str::to_owned)).unwrap();
+            let args = Args::from_line(line).unwrap();
             assert_eq!(options(&args).join(" "), expected);
         }
     }

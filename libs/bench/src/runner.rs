@@ -46,7 +46,7 @@ impl<'a> Benchmark<'a> {
 
 /// The `main` of a benchmark executable.
 pub fn run<'a>(benchmarks: impl IntoIterator<Item = Benchmark<'a>>) -> ExitCode {
-    Args::from_env().map_or_else(|exit| exit, |args| run_selected(&args, benchmarks))
+    run_selected(&Args::from_env(), benchmarks)
 }
 
 pub(crate) fn run_selected<'a>(args: &Args, benchmarks: impl IntoIterator<Item = Benchmark<'a>>) -> ExitCode {
@@ -64,7 +64,7 @@ pub(crate) fn run_selected<'a>(args: &Args, benchmarks: impl IntoIterator<Item =
                     "Skipping {name}, which takes minutes: cargo bench {name}"
                 ));
             }
-        } else if args.has("--list") {
+        } else if args.list {
             print(&format!("{name}: benchmark"));
         } else {
             let verb = if args.measures() {

@@ -22,10 +22,12 @@ mod process;
 #[cfg(test)]
 #[path = "../../../tests/support/script.rs"]
 mod script;
+mod sockets;
 mod tree;
 
 pub use coprocess::{Coprocess, Script};
 pub use poll::{Poller, poll_until};
 pub use process::{Process, Thread, describe_exit, has_name, own_resident_bytes, signal};
 pub use rustix::process::Signal;
+pub use sockets::tcp_sockets;
 pub use tree::{CommandLine, ProcessTree, certain_leftovers, is_supervisor, kill_leftovers, leftovers};

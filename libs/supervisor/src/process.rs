@@ -5,14 +5,9 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use procfs::FromRead as _;
+use procfs::process::Stat;
 use rustix::process::{Pid, Signal, kill_process};
-
-// Positions of fields in `/proc/PID/stat`, counted from 0 after the process name.
-const STAT_PARENT: usize = 1;
-const STAT_SESSION: usize = 3;
-const STAT_USER_TIME: usize = 11;
-const STAT_CHILDREN_USER_TIME: usize = 13;
-const STAT_START_TIME: usize = 19;
 
 /// A snapshot of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,19 +104,13 @@ impl Process {
     }
 
     fn read_stat(id: u32, file: &str) -> Option<Self> {
-        Self::parse(id, &read(file))
-    }
-
-    fn parse(id: u32, stat: &str) -> Option<Self> {
-        // The name in parentheses may contain any character, so the other fields are read after the last `)`.
-        let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let number = |index: usize| fields.get(index)?.parse().ok();
+        let stat = Stat::from_file(file).ok()?;
         Some(Self {
             id,
-            state: fields.first()?.chars().next()?,
-            parent: number(STAT_PARENT)? as u32,
-            session: number(STAT_SESSION)? as u32,
-            start_ticks: number(STAT_START_TIME)?,
+            state: stat.state,
+            parent: stat.ppid as u32,
+            session: stat.session as u32,
+            start_ticks: stat.starttime,
             thread: id,
         })
     }
@@ -153,17 +142,17 @@ impl Process {
 
     /// Its own CPU time, and that of the children that it has reaped; 0 if it is gone.
     pub fn cpu_times(&self) -> [Duration; 2] {
-        let stat = read(&format!("/proc/{}/stat", self.id));
-        [STAT_USER_TIME, STAT_CHILDREN_USER_TIME].map(|field| cpu_time(&stat, field))
+        let ticks = Stat::from_file(format!("/proc/{}/stat", self.id))
+            .map_or_default(|stat| [stat.utime + stat.stime, (stat.cutime + stat.cstime) as u64]);
+        ticks.map(cpu_time)
     }
 
     /// Its threads; none if it is gone.
     pub fn threads(&self) -> impl Iterator<Item = Thread> + use<> {
         let directory = format!("/proc/{}/task", self.id);
         ids_in(&directory).filter_map(move |id| {
-            let stat = read(&format!("{directory}/{id}/stat"));
-            let state = Self::parse(id, &stat)?.state;
-            let cpu = cpu_time(&stat, STAT_USER_TIME);
+            let stat = Stat::from_file(format!("{directory}/{id}/stat")).ok()?;
+            let (state, cpu) = (stat.state, cpu_time(stat.utime + stat.stime));
             Some(Thread { id, state, cpu })
         })
     }
@@ -212,15 +201,8 @@ pub fn describe_exit(status: ExitStatus) -> String {
     }
 }
 
-/// The sum of the user time in this `field` of a `stat` file and the system time in the next, which count ticks of 10 ms
-/// (`USER_HZ`).
-fn cpu_time(stat: &str, field: usize) -> Duration {
-    let fields = stat.rsplit_once(") ").unwrap_or_default().1.split(' ');
-    let ticks = fields
-        .skip(field)
-        .take(2)
-        .filter_map(|text| text.parse::<u64>().ok());
-    Duration::from_millis(10 * ticks.sum::<u64>())
+fn cpu_time(ticks: u64) -> Duration {
+    Duration::from_secs(ticks) / procfs::ticks_per_second() as u32
 }
 
 /// Empty if the file is gone. Names and arguments need not be UTF-8.
@@ -253,19 +235,6 @@ mod tests {
             start_ticks: 7,
             thread: id,
         }
-    }
-
-    /// A name may contain spaces and parentheses, as users' programs do.
-    #[test]
-    fn stat_parses_with_parentheses_in_the_name() {
-        let stat =
-            "42 (a) S 1 (b)) T 7 42 9 0 -1 4194560 1 2 3 4 5 6 7 8 20 0 1 0 8812 100 25 18446744073709551615";
-        let read = Process::parse(42, stat).unwrap();
-        assert_eq!(
-            (read.state, read.parent, read.session, read.start_ticks),
-            ('T', 7, 9, 8812)
-        );
-        assert_eq!(Process::parse(42, "42 (a"), None);
     }
 
     /// Grandchildren count, even if their parent has exited; other processes do not.

@@ -100,9 +100,7 @@ fn cpu_time() -> Duration {
 /// The length of one measurement. Prints the table's header before the first one.
 fn begin(args: &Args) -> Duration {
     static HEADER: Once = Once::new();
-    let millis = args
-        .value("--millis")
-        .unwrap_or(if args.measures() { 2_000 } else { 100 });
+    let millis = args.millis.unwrap_or(if args.measures() { 2_000 } else { 100 });
     HEADER.call_once(|| {
         println!(
             "pbft, n = 4; {millis} ms per line; limits of 1 core in process, of {} over gRPC\n",

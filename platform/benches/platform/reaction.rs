@@ -29,9 +29,7 @@ pub(crate) fn benchmarks() -> Vec<Benchmark<'static>> {
 }
 
 fn measure(protocol: &str, args: &Args) -> bool {
-    let episodes = args
-        .value("--bursts")
-        .unwrap_or(if args.measures() { 12 } else { 1 });
+    let episodes = args.bursts.unwrap_or(if args.measures() { 12 } else { 1 });
     let runs = tempfile::tempdir().unwrap();
     let result =
         tally::run_experiment(&experiment(protocol, episodes), runs.path()).expect("the experiment is valid");

@@ -24,8 +24,8 @@ pub(crate) fn benchmarks() -> Vec<Benchmark<'static>> {
 
 fn policies(args: &Args) {
     let (seeds, traces) = if args.measures() { (3, usize::MAX) } else { (1, 1) };
-    let seeds: u64 = args.value("--seeds").unwrap_or(seeds);
-    let start = args.value("--start").unwrap_or(2.0);
+    let seeds: u64 = args.seeds.unwrap_or(seeds);
+    let start = args.start.unwrap_or(2.0);
     let started = Instant::now();
     let policies: Vec<Scaler> = Scaler::NAMES
         .iter()

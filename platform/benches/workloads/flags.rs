@@ -32,19 +32,20 @@ pub(crate) struct Flags {
 
 impl Flags {
     pub(crate) fn of(args: &Args) -> Self {
-        let compare = |flag, lenient| args.value(flag).map(|name| Baseline::Compare { name, lenient });
-        let baseline = compare("--baseline", false)
-            .or_else(|| compare("--baseline-lenient", true))
-            .or_else(|| args.value("--save-baseline").map(Baseline::Save))
-            .or_else(|| args.has("--discard-baseline").then_some(Baseline::Discard));
+        let compare =
+            |name: &Option<String>, lenient| name.clone().map(|name| Baseline::Compare { name, lenient });
+        let baseline = compare(&args.baseline, false)
+            .or_else(|| compare(&args.baseline_lenient, true))
+            .or_else(|| args.save_baseline.clone().map(Baseline::Save))
+            .or_else(|| args.discard_baseline.then_some(Baseline::Discard));
         Self {
             measure: args.measures(),
             baseline: baseline.unwrap_or(Baseline::Rolling),
-            quick: args.has("--quick"),
-            quiet: args.has("--quiet"),
-            verbose: args.has("--verbose"),
-            trials: args.value("--trials"),
-            noise: args.value("--noise-threshold").unwrap_or(0.05),
+            quick: args.quick,
+            quiet: args.quiet,
+            verbose: args.verbose,
+            trials: args.trials,
+            noise: args.noise_threshold.unwrap_or(0.05),
         }
     }
 }

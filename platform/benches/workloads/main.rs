@@ -28,16 +28,13 @@ fn main() -> ExitCode {
     if tally::is_role() {
         return tally::main();
     }
-    let args = match Args::from_env() {
-        Ok(args) => args,
-        Err(exit) => return exit,
-    };
+    let args = Args::from_env();
     let name = |workload: &Workload| format!("workloads/{}", workload.name);
     let chosen: Vec<&Workload> = WORKLOADS
         .iter()
         .filter(|workload| args.selects(&name(workload)))
         .collect();
-    if chosen.is_empty() || args.has("--list") {
+    if chosen.is_empty() || args.list {
         for workload in chosen {
             print::line(&format!("{}: benchmark", name(workload)));
         }

@@ -15,8 +15,6 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval between scans for new processes; each reads all of `/proc`.
 const SCAN_INTERVAL: Duration = Duration::from_millis(250);
-/// Ticks per second of the times in `/proc`: 100 on every Linux (`USER_HZ`).
-const TICKS: f64 = 100.0;
 /// The name of the generator's first sending thread.
 const SENDER: &str = "tally-send";
 
@@ -90,8 +88,8 @@ impl Watch {
 
     fn sample(&mut self) {
         for (id, process) in &mut self.known {
-            if let Some(stat) = Stat::of(*id) {
-                process.used = stat.seconds;
+            if let Some(now) = tally_supervisor::Process::read(*id) {
+                process.used = now.cpu_times()[0].as_secs_f64();
             }
         }
         if !self.load_started && is_sending() {
@@ -104,49 +102,21 @@ impl Watch {
 
     /// Finds processes that this one started, directly or through others, and whose first argument is `serve`.
     fn search(&mut self, own: u32) {
-        let Ok(entries) = fs::read_dir("/proc") else {
-            return;
-        };
-        let ids = entries
-            .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-        let parents: BTreeMap<u32, u32> = ids.filter_map(|id| Some((id, Stat::of(id)?.parent))).collect();
-        for id in parents.keys() {
-            if self.known.contains_key(id) || !descends(*id, own, &parents) {
-                continue;
-            }
-            if let Some(role) = role_of(*id) {
-                self.known.insert(
-                    *id,
-                    Process {
-                        role,
-                        before: 0.0,
-                        used: 0.0,
-                    },
-                );
+        let all = tally_supervisor::Process::all();
+        for process in tally_supervisor::Process::descendants(own, &all) {
+            if !self.known.contains_key(&process.id)
+                && let [_, command, role, ..] = &process.arguments()[..]
+                && command == "serve"
+            {
+                let found = Process {
+                    role: role.clone(),
+                    before: 0.0,
+                    used: 0.0,
+                };
+                self.known.insert(process.id, found);
             }
         }
     }
-}
-
-fn descends(id: u32, ancestor: u32, parents: &BTreeMap<u32, u32>) -> bool {
-    let mut at = id;
-    // The process tree is no deeper than the supervisor and its children.
-    for _ in 0..4 {
-        match parents.get(&at) {
-            Some(parent) if *parent == ancestor => return true,
-            Some(parent) => at = *parent,
-            None => return false,
-        }
-    }
-    false
-}
-
-fn role_of(id: u32) -> Option<String> {
-    let line = fs::read(format!("/proc/{id}/cmdline")).ok()?;
-    let mut arguments = line.split(|byte| *byte == 0).skip(1);
-    (arguments.next()? == b"serve").then_some(())?;
-    Some(String::from_utf8_lossy(arguments.next()?).into_owned())
 }
 
 fn is_sending() -> bool {
@@ -156,23 +126,4 @@ fn is_sending() -> bool {
     tasks
         .flatten()
         .any(|task| fs::read_to_string(task.path().join("comm")).is_ok_and(|name| name.trim() == SENDER))
-}
-
-#[derive(Debug)]
-struct Stat {
-    parent: u32,
-    seconds: f64,
-}
-
-impl Stat {
-    /// See proc_pid_stat(5): fields count from 1, the name in parentheses may hold anything.
-    fn of(id: u32) -> Option<Self> {
-        let line = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-        let fields: Vec<&str> = line.rsplit_once(')')?.1.split_whitespace().collect();
-        let number = |field: usize| fields.get(field - 3)?.parse::<u64>().ok();
-        Some(Self {
-            parent: number(4)? as u32,
-            seconds: (number(14)? + number(15)?) as f64 / TICKS,
-        })
-    }
 }

@@ -1,6 +1,8 @@
 //! Text for a terminal. Every line is sanitised here, so nothing from a file or a response can control the terminal.
 
 use super::{Format, Options};
+use console::{Alignment, measure_text_width, pad_str};
+
 use crate::arm::Arm;
 use crate::comparison::Comparison;
 use crate::document::{Block, Detail, Document};
@@ -121,7 +123,7 @@ impl Terminal {
     fn write_verdict(&mut self, badge: &Badge, reason: &str, code: u8) {
         let word = sanitize(&badge.word);
         let exit = format!("exit {code}");
-        let indent = length(&word) + 2;
+        let indent = measure_text_width(&word) + 2;
         let room = self.width.saturating_sub(indent + 2 + exit.len());
         let mut lines = wrap(&sanitize(reason), room).into_iter();
         let word = self.styled(&format!("{ANSI_BOLD};{}", ansi_color(badge.tone)), &word);
@@ -194,7 +196,7 @@ impl Terminal {
 
     /// Whether `line` fits after the usual indent of two.
     fn fits(&self, line: &str) -> bool {
-        length(line) + 2 <= self.width
+        measure_text_width(line) + 2 <= self.width
     }
 
     /// If the table is too wide, wraps its headers, and then continues below with the columns that do not fit.
@@ -244,7 +246,7 @@ impl Terminal {
         );
         let badges = std::iter::once(None).chain(table.rows.iter().map(|row| first_badge(row)));
         for ((line, row), badge) in lines.iter().zip(head_and_rows()).zip(badges) {
-            let indent = length(line) + 4;
+            let indent = measure_text_width(line) + 4;
             let whole = format!("{line}  {}", row[last_column]);
             if self.fits(&whole) {
                 self.write_line(2, &whole, badge);
@@ -261,14 +263,16 @@ impl Terminal {
 
     /// A row that is too long continues below its first two cells, so that it does not tear the columns apart.
     fn write_words_table(&mut self, table: &Table, rows: &[Vec<String>]) {
-        let has_long_second_cell =
-            |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > MAX_COLUMN_WIDTH);
+        let has_long_second_cell = |row: &[String]| {
+            row.get(1)
+                .is_some_and(|cell| measure_text_width(cell) > MAX_COLUMN_WIDTH)
+        };
         let aligned =
             |row: &Vec<String>| row[..if has_long_second_cell(row) { 1 } else { row.len() }].to_vec();
         let lines = grid(&rows.iter().map(aligned).collect::<Vec<_>>(), &[]);
         let first_width = rows
             .iter()
-            .map(|row| length(&row[0]))
+            .map(|row| measure_text_width(&row[0]))
             .max()
             .unwrap_or(0)
             .min(MAX_COLUMN_WIDTH);
@@ -311,10 +315,6 @@ impl Terminal {
     }
 }
 
-fn length(text: &str) -> usize {
-    text.chars().count()
-}
-
 fn first_badge(row: &[Text]) -> Option<&Badge> {
     row.iter().find_map(|cell| cell.badge.as_ref())
 }
@@ -354,7 +354,7 @@ fn align(rows: &[Vec<String>], right_aligned: &[usize], max_column_width: usize)
         .map(|column| {
             let cells = rows.iter().filter_map(|row| row.get(column));
             cells
-                .map(|cell| cell.chars().count())
+                .map(|cell| measure_text_width(cell))
                 .max()
                 .unwrap_or(0)
                 .min(max_column_width)
@@ -366,11 +366,17 @@ fn align(rows: &[Vec<String>], right_aligned: &[usize], max_column_width: usize)
             .zip(&widths)
             .enumerate()
             .map(|(column, (cell, width))| {
-                if right_aligned.contains(&column) {
-                    format!("{cell:>width$}")
-                } else {
-                    format!("{cell:<width$}")
-                }
+                let is_right = right_aligned.contains(&column);
+                pad_str(
+                    cell,
+                    *width,
+                    if is_right {
+                        Alignment::Right
+                    } else {
+                        Alignment::Left
+                    },
+                    None,
+                )
             });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
@@ -404,7 +410,7 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
         if let Some(line) = lines.last_mut() {
             if line.is_empty() {
                 line.push_str(&word);
-            } else if line.chars().count() + 1 + word.chars().count() <= room {
+            } else if measure_text_width(line) + 1 + measure_text_width(&word) <= room {
                 line.push(' ');
                 line.push_str(&word);
             } else {
@@ -455,6 +461,9 @@ mod tests {
         let rows = [["a", "1"], ["bcd", "22"]].map(|row| row.map(str::to_owned).to_vec());
         assert_eq!(grid(&rows, &[1]), ["a     1", "bcd  22"]);
         assert_eq!(grid(&rows, &[]), ["a    1", "bcd  22"]);
+        // A terminal gives a Chinese character two columns.
+        let rows = [["\u{8ba2}\u{5355}", "1"], ["abc", "2"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(grid(&rows, &[]), ["\u{8ba2}\u{5355}  1", "abc   2"]);
     }
 
     /// A sparkline fits its room and keeps the peak.

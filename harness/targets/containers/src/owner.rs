@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use rustix::process::{Pid, geteuid, test_kill_process};
+use tally_supervisor::Process;
 
 pub(crate) const OWNER_LABEL: &str = "tally.owner";
 /// The inode of the namespace that has all processes of a machine (`PROC_PID_INIT_INO` in Linux).
@@ -72,15 +73,10 @@ pub(crate) fn liveness(owner: &str) -> Liveness {
     }
 }
 
-/// When a process was started, which tells it from a later one with its id (proc_pid_stat(5)); none if it has ended.
+/// When a process was started, which tells it from a later one with its id; none if it has ended.
 fn start_time(process: &str) -> Option<String> {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // After the command name in parentheses, field 0 is the state (`Z` for a zombie) and field 19 the start time.
-    let fields: Vec<_> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    if fields.first() == Some(&"Z") {
-        return None;
-    }
-    fields.get(19).map(|start| (*start).to_owned())
+    let process = Process::read(process.parse().ok()?)?;
+    process.is_alive().then(|| process.start_ticks.to_string())
 }
 
 fn pid_namespace(process: &Path) -> std::io::Result<u64> {

@@ -122,7 +122,7 @@ impl Cluster {
     ) -> Result<(), TrialError> {
         let name = &self.workload.object;
         let labels = match &object {
-            Some(object) => pods::selector(&object.data["spec"]["selector"]),
+            Some(object) => pods::selector(&object.data["spec"]["selector"])?,
             // Without an object, the name is itself a label selector.
             None => name.name.clone(),
         };

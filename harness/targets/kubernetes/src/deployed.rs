@@ -44,6 +44,8 @@ pub(crate) struct Deployed {
     pub(crate) route: Route,
     /// The label selector of its pods.
     pub(crate) selector: Value,
+    /// The same, as list requests take it.
+    labels: String,
     /// Its autoscaler before the trial.
     autoscaler: Option<DynamicObject>,
     /// The trial's change to the autoscaler.
@@ -94,6 +96,7 @@ impl Deployed {
         let deployed = Self {
             cluster: Arc::new(cluster),
             route: found.route,
+            labels: selector(&found.object.data["spec"]["selector"])?,
             selector: found.object.data["spec"]["selector"].clone(),
             autoscaler: found.autoscaler,
             change: found.change,
@@ -320,7 +323,7 @@ impl Deployed {
             workloads: server.workloads(name),
             name: name.name.clone(),
             pod_metrics: server.pod_metrics(&name.namespace),
-            labels: selector(&self.selector),
+            labels: self.labels.clone(),
             bounds: bounds(self.autoscaler.as_ref()?),
             view: Arc::clone(&self.cluster.view),
         })
@@ -329,7 +332,7 @@ impl Deployed {
     fn start_watches(&self) {
         let (server, name) = (&self.cluster.server, &self.cluster.workload.object);
         let runtime = &server.runtime;
-        let labels = selector(&self.selector);
+        let labels = self.labels.clone();
         let view = || Arc::clone(&self.cluster.view);
         if let Some(entry) = self.route.entry.clone() {
             server.spawn_address_check(entry.until_lost(server.client.clone()));

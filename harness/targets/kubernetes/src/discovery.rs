@@ -238,7 +238,7 @@ fn check_fault_selector(
         let listed = server.call("list pods", live_pods(server, object, labels));
         listed.map(|pods| !pods.own.is_empty())
     };
-    let workload_labels = crate::pods::selector(&object.data["spec"]["selector"]);
+    let workload_labels = crate::pods::selector(&object.data["spec"]["selector"])?;
     let why = match has_pods(&format!("{workload_labels},{labels}")) {
         // The selector is to blame only if the workload has pods at all.
         Ok(false) if matches!(has_pods(&workload_labels), Ok(true)) => {

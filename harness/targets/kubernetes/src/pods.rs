@@ -1,9 +1,15 @@
 //! Which pods belong to a workload, and which stage of their start each has reached.
 
+use std::fmt::Display;
+
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use kube::core::Selector;
+use serde::Deserialize as _;
 use serde_json::Value;
 use tally_history::PodState;
+use tally_trial::TrialError;
 
 pub(crate) fn addresses(pod: &Pod) -> Vec<std::net::IpAddr> {
     let all = pod
@@ -110,29 +116,13 @@ pub(crate) fn state(pod: &Pod) -> PodState {
 }
 
 /// Converts a `labelSelector` to the string form that list requests take (Kubernetes, "Labels and Selectors").
-pub(crate) fn selector(selector: &Value) -> String {
-    let mut parts: Vec<String> = Vec::new();
-    for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
-        parts.push(format!("{key}={}", value.as_str().unwrap_or_default()));
-    }
-    for expression in selector["matchExpressions"].as_array().into_iter().flatten() {
-        let key = expression["key"].as_str().unwrap_or_default();
-        let values = expression["values"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
-        let values: Vec<&str> = values.collect();
-        let values = values.join(",");
-        parts.push(match expression["operator"].as_str() {
-            Some("In") => format!("{key} in ({values})"),
-            Some("NotIn") => format!("{key} notin ({values})"),
-            Some("DoesNotExist") => format!("!{key}"),
-            // `Exists` is written as the bare key.
-            _ => key.to_owned(),
-        });
-    }
-    parts.join(",")
+pub(crate) fn selector(selector: &Value) -> Result<String, TrialError> {
+    let invalid = |error: &dyn Display| {
+        TrialError::Setup(format!("the workload's `spec.selector` is invalid: {error}"))
+    };
+    let parsed = Option::<LabelSelector>::deserialize(selector).map_err(|error| invalid(&error))?;
+    let selector = Selector::try_from(parsed.unwrap_or_default()).map_err(|error| invalid(&error))?;
+    Ok(selector.to_string())
 }
 
 #[cfg(test)]
@@ -204,6 +194,9 @@ mod tests {
             { "key": "tier", "operator": "In", "values": ["x", "y"] },
             { "key": "old", "operator": "DoesNotExist" },
         ] });
-        assert_eq!(selector(&all), "app=a,tier in (x,y),!old");
+        assert_eq!(selector(&all).unwrap(), "app=a,tier in (x,y),!old");
+        // Any guess could select pods of another workload.
+        let unknown = json!({ "matchExpressions": [{ "key": "tier", "operator": "Gt", "values": ["1"] }] });
+        assert!(selector(&unknown).is_err());
     }
 }

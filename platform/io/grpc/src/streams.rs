@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::Stream;
+use subtle::ConstantTimeEq as _;
 use tally_model::NodeId;
 use tally_ports::Transport;
 use tally_substrate::{Fence, Term};
@@ -122,9 +123,12 @@ impl Streams {
     /// Whether the caller may open a stream: it has the secret, or none is set.
     pub(crate) fn is_authorized(&self, presented: &MetadataMap) -> bool {
         self.shared.secret.get().is_none_or(|secret| {
-            presented
-                .get(SECRET_HEADER)
-                .is_some_and(|presented| constant_time_eq(presented, secret))
+            presented.get(SECRET_HEADER).is_some_and(|presented| {
+                presented
+                    .as_encoded_bytes()
+                    .ct_eq(secret.as_encoded_bytes())
+                    .into()
+            })
         })
     }
 
@@ -285,13 +289,6 @@ pub(crate) fn authenticated_request<T>(message: T, secret: Option<&str>) -> Requ
         request.metadata_mut().insert(SECRET_HEADER, secret);
     }
     request
-}
-
-fn constant_time_eq(presented: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
-    let presented = presented.as_encoded_bytes();
-    let secret = secret.as_encoded_bytes();
-    let differing_bits = presented.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
-    presented.len() == secret.len() && differing_bits == 0
 }
 
 /// Waits for the first frame, which identifies the peer.

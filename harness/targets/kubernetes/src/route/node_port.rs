@@ -65,7 +65,7 @@ pub(crate) fn address(
 /// The number of the workload's ready pods, by node.
 fn ready_pods(server: &Server, object: &DynamicObject) -> Result<BTreeMap<String, usize>, TrialError> {
     let api: Api<Pod> = Api::namespaced(server.client.clone(), &object.namespace().unwrap_or_default());
-    let list = ListParams::default().labels(&pods::selector(&object.data["spec"]["selector"]));
+    let list = ListParams::default().labels(&pods::selector(&object.data["spec"]["selector"])?);
     let listed = server.call("list pods", api.list(&list));
     let listed = listed.map_err(|error| address_not_found(&error.to_string()))?;
     let mut counts = BTreeMap::new();
