@@ -169,6 +169,15 @@ impl<'a> Claims<'a> {
         (0..self.versions.len()).filter(move |other| self.items[*other] == self.items[index])
     }
 
+    /// How often the step of version `index` had been acknowledged for the same item before. It is 0 outside a loop.
+    pub(super) fn pass(&self, index: usize) -> usize {
+        let step = self.versions[index].step;
+        let earlier = self.of_item(index).take_while(|other| *other < index);
+        earlier
+            .filter(|other| self.versions[*other].step == step && self.versions[*other].is_acknowledged)
+            .count()
+    }
+
     /// The first version of the same item after `index` that declares an effect.
     pub(super) fn next_write(&self, index: usize) -> Option<usize> {
         self.of_item(index)

@@ -112,8 +112,28 @@ impl<'a> Evidence<'a> {
         leaves_nothing || self.later_versions().any(replaces)
     }
 
-    /// What `version` does to its own claim, and whether that was rehearsed. Without a rehearsal, it is taken at its word.
+    /// What `version` does to its own claim, and whether that was rehearsed.
     fn flips(&self, version: usize) -> (Flips, bool) {
+        let (mut flips, is_rehearsed) = self.flips_of_step(version);
+        if let Some(entry) = self.claims.entry(version) {
+            let pass = self.claims.pass(version);
+            flips.retain(|fact, value| entry.is_due(pass, *fact, *value));
+        }
+        (flips, is_rehearsed)
+    }
+
+    /// Whether the write is a pass of a loop that only a later pass would have shown, and its iteration ended before that.
+    fn is_unfinished(&self) -> bool {
+        let is_early = |version: usize| self.flips(version).0 != self.flips_of_step(version).0;
+        let concludes = |later: usize| {
+            let version = &self.claims.versions[later];
+            version.is_acknowledged && version.effect.is_some() && !is_early(later)
+        };
+        !self.own_row().holds() && is_early(self.subject.own) && !self.later_versions().any(concludes)
+    }
+
+    /// What the step of `version` does in any pass. Without a rehearsal, it is taken at its word.
+    fn flips_of_step(&self, version: usize) -> (Flips, bool) {
         let versions = self.claims.versions;
         let Some(entry) = self.claims.entry(version) else {
             let Version { step, effect, .. } = versions[version];
@@ -142,8 +162,11 @@ impl<'a> Evidence<'a> {
                 .filter(|entry| entry.change == Some(Change::Update))
                 && let Some(previous) = claims.of_item(own).rfind(|earlier| *earlier < version)
             {
-                let is_outdated =
-                    |fact: &&Fact| matches!(fact, Fact::Clause(_)) && self.row(previous).has(**fact);
+                let is_outdated = |fact: &&Fact| {
+                    matches!(fact, Fact::Clause(_))
+                        && self.row(previous).has(**fact)
+                        && entry.is_due(claims.pass(version), **fact, true)
+                };
                 flips.extend(
                     entry
                         .true_after
@@ -324,6 +347,13 @@ impl<'a> Evidence<'a> {
                 && !(0..claims.versions.len()).any(|other| self.explains(other, *promise))
         });
         let Some(promise) = broken.min_by_key(|promise| !promise.is_rehearsed) else {
+            if self.is_unfinished() {
+                let step = self.step_name(subject.own);
+                let why = format!(
+                    "the loop of the step `{step}` was cut short, and the check holds only after a later pass: compare a variable that each pass sets"
+                );
+                return Finding::new(Found::Unknown, why);
+            }
             if self.may_be_unseen() {
                 let step = self.step_name(subject.own);
                 let why = format!(

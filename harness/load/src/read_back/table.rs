@@ -59,6 +59,8 @@ pub(crate) struct Entry {
     pub(crate) flips: BTreeMap<Path, Flips>,
     /// The facts that were true of its own claim afterwards.
     pub(crate) true_after: BTreeSet<Fact>,
+    /// The same for each rehearsal of each pass; see [`Claims::pass`](super::claims::Claims::pass).
+    pub(crate) true_after_pass: BTreeMap<usize, Vec<BTreeSet<Fact>>>,
     /// The values that clauses read from its item before it, each with the index of its clause.
     pub(crate) earlier_values: BTreeSet<(usize, Vec<String>)>,
     /// Whether it flipped a fact of an earlier claim, by the step of that claim.
@@ -96,6 +98,16 @@ impl Entry {
         match covered.max_by_key(|(steps, _)| steps.len()) {
             Some((_, flips)) => Some((flips, true)),
             None => (self.flips.iter().min_by_key(|(steps, _)| steps.len())).map(|(_, flips)| (flips, false)),
+        }
+    }
+
+    /// Whether `fact` was seen to have `value` after this `pass`. In a loop that counts to 3, only the third makes `count == 3`
+    /// true. A pass that no rehearsal has reached is held to what all the others did.
+    pub(crate) fn is_due(&self, pass: usize, fact: Fact, value: bool) -> bool {
+        let had_value = |seen: &Vec<BTreeSet<Fact>>| seen.iter().any(|facts| facts.contains(&fact) == value);
+        match self.true_after_pass.get(&pass) {
+            Some(seen) => had_value(seen),
+            None => self.true_after_pass.values().all(had_value),
         }
     }
 

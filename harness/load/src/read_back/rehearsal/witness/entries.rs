@@ -184,9 +184,13 @@ impl Witness<'_> {
 
         let entry = self.table.entry(step);
         entry.change = entry.change.max(change);
+        let true_after: BTreeSet<_> = after.facts_with(after).filter(|fact| after.has(*fact)).collect();
+        entry.true_after.extend(&true_after);
         entry
-            .true_after
-            .extend(after.facts_with(after).filter(|fact| after.has(*fact)));
+            .true_after_pass
+            .entry(claims.pass(last))
+            .or_default()
+            .push(true_after);
         let values: BTreeSet<_> = after
             .clauses
             .iter()

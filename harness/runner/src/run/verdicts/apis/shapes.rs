@@ -36,6 +36,8 @@ enum Flow {
     Appends,
     /// The same, and then it may remove the last line.
     AppendsAndRemoves,
+    /// Adds three lines in a loop. The check only counts the lines, and so holds after the last pass alone.
+    Counts,
     /// Creates further notes, in a loop.
     CreatesMore,
     /// Creates a blue note after the red one, in a step of its own or as the second pass of one.
@@ -175,7 +177,7 @@ impl Shape {
             Defect::Garbles(_) if check == Check::Status => rolls_back,
             other => pick(random, &[rolls_back, other]),
         };
-        Self {
+        let shape = Self {
             seed,
             flow,
             key,
@@ -204,7 +206,12 @@ impl Shape {
             has_victim: random.random_bool(0.7),
             crash: random.random_range(8..ITERATIONS - 1),
             defect: random.random_bool(0.5).then_some(defect),
+        };
+        if shape.flow == Appends && shape.check == Check::Title && random.random() {
+            let flow = Flow::Counts;
+            return Self { flow, ..shape };
         }
+        shape
     }
 
     fn text(&self) -> String {
@@ -244,6 +251,7 @@ impl Shape {
             Flow::UpdatesAndDeletes => write("update/{{ key }}", "chance = 0.6") + delete,
             Flow::Recolours => write("update/{{ key }}", ""),
             Flow::Appends => write("append/{{ key }}", "repeat = '1..3'"),
+            Flow::Counts => write("append/{{ key }}", "repeat = 3"),
             Flow::AppendsAndRemoves => {
                 write("append/{{ key }}", "repeat = '1..3'")
                     + &delete.replace("delete/{{ key }}", "remove/{{ key }}/{{ title }}")
@@ -256,6 +264,7 @@ impl Shape {
             }
         };
         let (path, that) = match self.check {
+            Check::Title if self.flow == Flow::Counts => ("/note/{{ key }}", "json('$.count') == 4"),
             Check::Title => (
                 "/note/{{ key }}",
                 "json('$.lines[*]') contains title && json('$.colour') == colour",
@@ -280,7 +289,9 @@ impl Shape {
         );
         let has_marks = has_marks || matches!((self.title, self.check), (Title::NumberedId, Check::Title));
         let sees_all = !matches!((self.flow, self.check), (Flow::AppendsAndRemoves, Check::Status));
+        let is_cut_short = self.flow == Flow::Counts && self.has_victim;
         has_marks
+            && !is_cut_short
             && sees_all
             && self.refusal.is_none()
             && !matches!(self.check, Check::Page(..1_000, _) | Check::FilteredPage(_))
@@ -472,6 +483,9 @@ impl<'a> Notes<'a> {
             (["list"], Check::FilteredPage(length)) => return (200, state.filtered_page(length)),
             (["note", key], _) => {
                 return match state.find(key).and_then(|index| state.notes[index].real.as_ref()) {
+                    Some((lines, _)) if self.shape.flow == Flow::Counts => {
+                        (200, json!({ "lines": lines, "count": lines.len() }))
+                    }
                     Some((lines, colour)) => (200, json!({ "lines": lines, "colour": colour })),
                     None if state.defect == Some(Defect::AnswersAnything) && state.crashed.is_some() => {
                         (200, json!({ "page": "home" }))

@@ -122,3 +122,30 @@ fn an_update_that_was_garbled_in_the_rehearsal_explains_no_later_damage() {
         assert!(exit != Exit::Pass || !notes.is_harmed(), "{shape:?}");
     }
 }
+
+#[test]
+fn a_loop_that_was_cut_short_is_not_held_to_its_last_pass() {
+    // Request 12 creates a note, and the next three are the passes.
+    for (crash, has_victim, defect, expected, lost) in [
+        (13, true, None, Exit::Pass, 0),
+        (14, true, None, Exit::Inconclusive, 0),
+        // The last pass got no response, but took effect.
+        (15, true, None, Exit::Pass, 0),
+        (14, false, None, Exit::Pass, 0),
+        (16, false, Some(Defect::RollsBack(1)), Exit::Unsafe, 1),
+        // The check cannot see this loss, so the run must not pass.
+        (14, true, Some(Defect::RollsBack(2)), Exit::Inconclusive, 0),
+    ] {
+        let shape = Shape {
+            has_victim,
+            defect,
+            ..plain(Flow::Counts, crash)
+        };
+        let report = Notes::of(&shape).run("later-1", defect);
+        assert_eq!(
+            (verdict(&report), report.lost.count),
+            (expected, lost),
+            "{shape:?}"
+        );
+    }
+}
