@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tally_config::Url;
-use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
+use tally_request::{MAX_BODY, Request, Within, body_text, pieces, split_url};
 use toml::{Table, Value};
 
 use crate::experiment_file::{ProblemWithHelp, connect_to, file as render_file, save, table, text};
@@ -303,10 +303,8 @@ fn target_table(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
 /// Whether the header of a `-H` flag belongs to `[target]`, so that it reaches the requests of `--targets`, or a gRPC server's
 /// reflection. Reflection has no row, id or other value of a request.
 fn is_for_every_request(args: &Load, flag: &str) -> bool {
-    let is_constant = flag
-        .split("{{")
-        .skip(1)
-        .all(|placeholder| placeholder.trim_start().starts_with("env."));
+    let mut placeholders = pieces(flag).filter_map(|piece| piece.inside());
+    let is_constant = placeholders.all(|inside| inside.trim_start().starts_with("env."));
     args.targets.is_some() || (is_grpc_call(args) && args.proto.is_none() && is_constant)
 }
 

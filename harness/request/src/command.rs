@@ -10,7 +10,7 @@ mod words;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ParseError;
-use crate::template::{Template, Within};
+use crate::template::{Template, Within, leading_placeholder, replace_placeholders};
 
 /// The longest text of a request.
 const MAX_BYTES: usize = 1 << 20;
@@ -80,11 +80,7 @@ pub(crate) fn argument_format(argument: &Template) -> Within {
         return Within::Text;
     }
     // With `1` in place of each placeholder, the text can be tested for being valid JSON.
-    let (mut sample, mut at) = (String::new(), 0);
-    while let Some(symbol) = next_symbol(&text[at..]) {
-        sample.push_str(if symbol.starts_with("{{") { "1" } else { symbol });
-        at += symbol.len();
-    }
+    let sample = replace_placeholders(text, |_| Some("1".to_owned()));
     if sample.contains('"') && serde_json::from_str::<serde::de::IgnoredAny>(&sample).is_ok() {
         Within::Json
     } else {
@@ -94,10 +90,7 @@ pub(crate) fn argument_format(argument: &Template) -> Within {
 
 /// The first symbol of `text`: a whole `{{ placeholder }}`, or else one character.
 fn next_symbol(text: &str) -> Option<&str> {
-    match text.strip_prefix("{{").and_then(|rest| rest.find("}}")) {
-        Some(length) => Some(&text[..length + "{{}}".len()]),
-        None => text.chars().next().map(|first| &text[..first.len_utf8()]),
-    }
+    leading_placeholder(text).or_else(|| text.chars().next().map(|first| &text[..first.len_utf8()]))
 }
 
 /// The error for a quote or comment that opens at `start` and lacks its `terminator`.

@@ -81,4 +81,4 @@ pub use schema::{Call, Files, Schema, SchemaError, SchemaLimit, SchemaSize};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};
-pub use template::{BoundTemplate, Template, Within};
+pub use template::{BoundTemplate, Piece, Template, Within, pieces, replace_placeholders};

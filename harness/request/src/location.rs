@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 use url::{Host, Position, Url};
 
+use crate::template::pieces;
+
 /// Everything but the unreserved characters of RFC 3986, section 2.3.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -73,14 +75,14 @@ pub(crate) fn normalize(target: &str) -> String {
     // For example, `/a/{{ id }}` is parsed as `/a/_slot0_0_`.
     let mut masked = String::new();
     let mut placeholders = Vec::new();
-    let mut rest = target;
-    while let Some(open) = rest.find("{{") {
-        let end = rest[open..].find("}}").map_or(rest.len(), |at| open + at + 2);
-        masked.push_str(&format!("{}{marker}{}_", &rest[..open], placeholders.len()));
-        placeholders.push(&rest[open..end]);
-        rest = &rest[end..];
+    for piece in pieces(target) {
+        if piece.is_text() {
+            masked.push_str(piece.written);
+        } else {
+            masked.push_str(&format!("{marker}{}_", placeholders.len()));
+            placeholders.push(piece.written);
+        }
     }
-    masked.push_str(rest);
     // Browsers turn a backslash into a slash and drop tabs and line breaks; so does the parser, unless they are encoded first.
     let masked = utf8_percent_encode(&masked, const { &CONTROLS.add(b'\\') }).to_string();
     let Ok(parsed) = Url::parse(&format!("http://host{masked}")) else {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Syntax;
 use crate::error::ParseError;
-use crate::template::Template;
+use crate::template::{Piece, Template, pieces};
 
 pub use body::{Binary, MAX_BODY, body_text};
 pub use bound::BoundRequest;
@@ -304,16 +304,9 @@ pub(crate) fn is_header_name(name: &str) -> bool {
 
 /// The first blank of a path that is not between braces.
 fn literal_blank(path: &str) -> Option<usize> {
-    let mut in_placeholder = false;
-    let bytes = path.as_bytes();
-    (0..bytes.len()).find(|at| {
-        match &bytes[*at..] {
-            [b'{', b'{', ..] => in_placeholder = true,
-            [b'}', b'}', ..] => in_placeholder = false,
-            _ => {}
-        }
-        !in_placeholder && bytes[*at].is_ascii_whitespace()
-    })
+    pieces(path)
+        .filter(Piece::is_text)
+        .find_map(|piece| Some(piece.start + piece.written.find(|c: char| c.is_ascii_whitespace())?))
 }
 
 #[cfg(test)]

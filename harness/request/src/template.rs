@@ -6,6 +6,7 @@
 mod binary;
 mod bound;
 mod filter;
+mod piece;
 mod slot;
 
 use std::sync::Arc;
@@ -18,6 +19,8 @@ use crate::location::encode_value;
 use crate::scope::{Name, candidates, unknown_name_error};
 pub use bound::BoundTemplate;
 use filter::{Filter, Operation};
+pub use piece::{Piece, pieces, replace_placeholders};
+pub(crate) use piece::{inside, leading_placeholder};
 use slot::breaks_header;
 
 /// The limit on placeholders in a template. Only a `body_file` is large enough to reach it.
@@ -142,11 +145,14 @@ impl Template {
     /// The first mistake in it.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut parts = Vec::new();
-        let mut parsed_up_to = 0;
         let mut placeholder_count = 0;
         let mut generated_length = 0;
-        while let Some(found) = text[parsed_up_to..].find("{{") {
-            let open = parsed_up_to + found;
+        for piece in pieces(text) {
+            if piece.is_text() {
+                parts.push(Part::literal(piece.written));
+                continue;
+            }
+            let open = piece.start;
             placeholder_count += 1;
             if placeholder_count > MAX_PLACEHOLDERS {
                 let message = format!("a template has at most {MAX_PLACEHOLDERS} placeholders");
@@ -158,12 +164,7 @@ impl Template {
                 ));
             }
 
-            if open > parsed_up_to {
-                parts.push(Part::literal(&text[parsed_up_to..open]));
-            }
-
-            let content_start = open + 2;
-            let Some(length) = text[content_start..].find("}}") else {
+            let Some(content) = piece.inside() else {
                 return Err(ParseError::new(
                     open,
                     text.len(),
@@ -171,7 +172,6 @@ impl Template {
                     "end the value with `}}`",
                 ));
             };
-            let content = &text[content_start..content_start + length];
             if content.starts_with('{') {
                 let help = r#"for a brace before a value, as in a hash tag, write `{{ "{" }}{{ id }}}`; for a value without escaping, `{{ id | raw }}`"#;
                 return Err(ParseError::new(
@@ -183,9 +183,8 @@ impl Template {
             }
             parts.push(match quoted(content.trim()) {
                 Some(literal) => Part::literal(literal),
-                None => parse_placeholder(content, content_start)?,
+                None => parse_placeholder(content, open + "{{".len())?,
             });
-            parsed_up_to = content_start + length + 2;
 
             if let Some(Part::Value {
                 name: Name::Generated(Generator::Text(_, max_length) | Generator::Characters(max_length, _)),
@@ -198,16 +197,13 @@ impl Template {
                 let message = "a template generates at most 64 MiB of text";
                 return Err(ParseError::new(
                     open,
-                    parsed_up_to,
+                    open + piece.written.len(),
                     message,
                     "give `text` a shorter length",
                 ));
             }
         }
 
-        if parsed_up_to < text.len() {
-            parts.push(Part::literal(&text[parsed_up_to..]));
-        }
         Ok(Self {
             text: text.into(),
             parts: parts.into(),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tally_request::import::Recorded;
+use tally_request::replace_placeholders;
 use tally_workloads::Rate;
 use toml::{Table, Value};
 
@@ -84,10 +85,7 @@ pub(super) fn iteration_rate(request_rate: &str, steps: usize) -> String {
 /// `post-api-orders`.
 fn step_name(recorded: &Recorded) -> String {
     let line = recorded.request.line().to_lowercase();
-    let without_placeholders: String = line
-        .split("{{")
-        .map(|part| part.split_once("}}").map_or(part, |(_, rest)| rest))
-        .collect();
+    let without_placeholders = replace_placeholders(&line, |_| Some(String::new()));
     let without_query = without_placeholders.split('?').next().unwrap_or_default();
     let words = without_query.split(|c: char| !c.is_ascii_alphanumeric());
     let mut name = words

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use percent_encoding::percent_decode_str;
-use tally_request::{Name, Scope, Template, Within};
+use tally_request::{Name, Piece, Scope, Template, Within, pieces};
 
 use crate::document::{Node, Value};
 use crate::keys::Reader;
@@ -71,11 +71,10 @@ fn decode(text: &str) -> Result<String, Problem> {
 pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<String, Problem> {
     // The default of a variable may be a URL itself. So the delimiters are searched for in `outline`, a copy of the
     // same length whose placeholders are replaced by spaces.
-    let pieces = written.split_inclusive("}}").map(|piece| {
-        let literal = piece.split("{{").next().unwrap_or_default();
-        literal.to_owned() + &" ".repeat(piece.len() - literal.len())
-    });
-    let outline: String = pieces.collect();
+    let mut outline = written.to_owned();
+    for Piece { start, written } in pieces(written).filter(|piece| !piece.is_text()) {
+        outline.replace_range(start..start + written.len(), &" ".repeat(written.len()));
+    }
     let (before_query, query) = written.split_at(outline.find('?').unwrap_or(written.len()));
     let outline = &outline[..before_query.len()];
     let login_start = outline.find("://").map_or(0, |scheme| scheme + "://".len());

@@ -1,7 +1,7 @@
 //! A template that may be written as a TOML table or list, which is converted to JSON: `{ key = "{{ id }}" }` becomes
 //! `{"key":"{{ id }}"}`.
 
-use tally_request::Template;
+use tally_request::{Template, pieces};
 
 use super::variables::report_parse_error;
 use crate::diagnose::Diagnostics;
@@ -56,16 +56,15 @@ fn to_json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Opt
 }
 
 /// Quotes and escapes text as a JSON string, but leaves its `{{ ... }}` placeholders unchanged.
-fn json_string(mut rest: &str) -> String {
+fn json_string(text: &str) -> String {
     let mut out = String::from('"');
-    while !rest.is_empty() {
-        let (text, after) = rest.split_at(rest.find("{{").unwrap_or(rest.len()));
-        let (placeholder, after) =
-            after.split_at(after.find("}}").map_or(after.len(), |end| end + "}}".len()));
-        let quoted = serde_json::Value::from(text).to_string();
-        let without_quotes = &quoted[1..quoted.len() - 1];
-        out.extend([without_quotes, placeholder]);
-        rest = after;
+    for piece in pieces(text) {
+        if piece.is_text() {
+            let quoted = serde_json::Value::from(piece.written).to_string();
+            out.push_str(&quoted[1..quoted.len() - 1]);
+        } else {
+            out.push_str(piece.written);
+        }
     }
     out + "\""
 }

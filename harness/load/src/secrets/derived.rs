@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tally_request::{Name, Scope, Template, Within};
+use tally_request::{Name, Scope, Template, Within, pieces};
 use tally_secrets::{Secret, is_distinctive, mask};
 
 /// The most results that are masked, because each costs time on every record.
@@ -20,8 +20,7 @@ pub(super) fn secrets(
     collect_strings(experiment, &mut texts);
     let placeholders: BTreeSet<&str> = texts
         .iter()
-        .flat_map(|text| text.split("{{").skip(1))
-        .filter_map(|rest| Some(rest.split_once("}}")?.0))
+        .flat_map(|text| pieces(text).filter_map(|piece| piece.inside()))
         .filter(|inside| inside.contains("env.") && inside.contains('|'))
         .collect();
     // The stored experiment must keep what it spells out, because no variable holds a result.

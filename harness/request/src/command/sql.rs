@@ -4,6 +4,7 @@ use super::parameter::{self, is_word_character};
 use super::untyped::Outline;
 use super::{next_symbol, unclosed};
 use crate::error::ParseError;
+use crate::template::inside;
 
 /// The protocol counts the parameters of a statement in 16 bits.
 const MAX_PARAMETERS: usize = 65_535;
@@ -156,8 +157,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
 
 /// Whether `symbol` is a placeholder that is neither raw nor the escape for literal braces.
 fn is_parameter(symbol: &str) -> bool {
-    let inner = symbol.strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
-    inner.is_some_and(|inner| {
+    inside(symbol).is_some_and(|inner| {
         !inner.trim_start().starts_with(['"', '\''])
             && inner.split('|').skip(1).all(|filter| filter.trim() != "raw")
     })

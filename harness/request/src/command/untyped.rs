@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use super::parameter::is_word_character;
 use crate::generated::Generator;
+use crate::template::inside;
 
 /// The words after which a parenthesis holds no arguments.
 const KEYWORDS: &str = "select distinct where having on and or not case when then else by between symmetric returning values union";
@@ -97,8 +98,7 @@ impl Outline {
     pub(super) fn push(&mut self, token: &str, at: usize, has_parameter: bool) {
         let was_open = std::mem::take(&mut self.is_open);
         let mut operand = Operand::default();
-        let next = if token.starts_with("{{") && has_parameter {
-            let name = token["{{".len()..token.len() - "}}".len()].trim();
+        let next = if has_parameter && let Some(name) = inside(token).map(str::trim) {
             let generator = Generator::parse(name);
             if name == "n"
                 || matches!(
