@@ -75,6 +75,18 @@ impl Node {
         }
     }
 
+    /// Replaces its string, if it is one, by the result of `edit`.
+    pub(crate) fn edit_text(&mut self, edit: impl FnOnce(&str) -> String) {
+        if let Value::Text { text, start } = &mut self.value {
+            let edited = edit(text);
+            if edited != *text {
+                *text = edited;
+                // Offsets in the new text no longer match the file.
+                *start = None;
+            }
+        }
+    }
+
     /// All strings in it, at any depth.
     pub(crate) fn texts(&self) -> Vec<&str> {
         match &self.value {

@@ -2,6 +2,8 @@
 
 pub(super) mod action;
 pub(crate) mod expand;
+mod fill;
+mod layout;
 mod port;
 
 use std::path::{Component, Path, PathBuf};
@@ -17,8 +19,8 @@ use crate::{choices, keys};
 
 use action::{COMMANDS, List, Named, ROLES, STEPS};
 pub use action::{NodeAction, NodeCall, SetupNodes};
-use expand::Layout;
-pub use expand::node_address;
+use layout::Layout;
+pub use layout::node_address;
 pub(crate) use port::FIXED_PORTS;
 pub use port::{Port, PortName, PortNames, Ports};
 
@@ -307,7 +309,7 @@ pub(super) fn read_programs(
             } else {
                 &mut *diagnostics
             };
-            let (expanded, uses_host) = layout.expand(table, index, &layouts, diagnostics);
+            let (expanded, uses_host) = expand::for_program(table, layout, index, &layouts, diagnostics);
             let Some(node) = read_node(&expanded, layout, index, diagnostics) else {
                 continue;
             };
