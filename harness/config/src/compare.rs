@@ -6,27 +6,9 @@ use tally_history::Gate;
 use crate::diagnose::Diagnostics;
 use crate::document::{Entry, Node, Value};
 use crate::gate::parse_gate;
-use crate::keys::{Kind, Table};
+use crate::keys::{Field, Flat, FromValue, Kind, Table};
 use crate::overrides::leaves;
 use crate::{choices, keys};
-
-/// What a comparison does with the experiment.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Compare {
-    /// Names of the arms, as `--against` takes them.
-    pub arms: Vec<String>,
-    /// The overrides of each arm as `(key, value)`, as for `--set`. Empty if the file only lists the names of arms.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<Vec<(String, String)>>,
-    /// In which order trials of the arms follow each other.
-    pub order: CompareOrder,
-    /// The differences from the first arm that fail the comparison.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub fail_if: Vec<Gate>,
-    /// Up to how many trials an undecided gate adds, if the file says so.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max_trials: Option<u32>,
-}
 
 choices! {
     /// See [`Compare::order`].
@@ -42,7 +24,7 @@ choices! {
 
 impl Default for CompareOrder {
     fn default() -> Self {
-        crate::defaults::<CompareKeys>().order
+        crate::defaults::<Compare>().order
     }
 }
 
@@ -51,12 +33,42 @@ keys! {
         /// A list of names as for `--against`, or a table of changes for each arm:
         /// `arms.new.program.orders.command = ["./orders-1.5"]`.
         arms: Option<Node> = Kind::Arms, required;
+        /// How they are compared.
+        compare: Flat<Compare>;
+    }
+
+    /// What a comparison does with the experiment.
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    pub struct Compare in "[compare]" {
+        @derived {
+            /// Names of the arms, as `--against` takes them.
+            arms: Vec<String>;
+            /// The overrides of each arm as `(key, value)`, as for `--set`. Empty if the file only lists the names of arms.
+            #[serde(default, skip_serializing_if = "Vec::is_empty")]
+            changes: Vec<Vec<(String, String)>>;
+        }
         /// The order in which trials run.
         order: CompareOrder, default "interleaved";
         /// Differences from the first arm that an arm must be shown not to have: `["p99 > +10%"]`.
-        fail_if: Vec<(String, Node)>;
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        fail_if: Vec<Gate>;
         /// Up to how many trials of each arm an undecided gate adds; 30 if left out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
         max_trials: Option<u32> = Kind::integer(1, 1_000);
+    }
+}
+
+impl FromValue for Gate {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let text = field.text(diagnostics)?;
+        let report = |help| {
+            let message = format!("`{}` is not a gate", text.escape_debug());
+            diagnostics
+                .at(&field.node.place, "F0204", message)
+                .label("invalid")
+                .help(help);
+        };
+        parse_gate(text).map_err(report).ok()
     }
 }
 
@@ -93,34 +105,11 @@ pub(crate) fn read(table: &Table<CompareKeys>, scaler_table: &str, diagnostics: 
             .help("list the baseline first; an arm without changes is `arms.old = {}`");
     }
 
-    let fail_if = read_gates(table, diagnostics);
     Compare {
         arms,
         changes,
-        order: table.keys.order,
-        fail_if,
-        max_trials: table.keys.max_trials,
+        ..table.keys.compare.0.clone()
     }
-}
-
-fn read_gates(table: &Table<CompareKeys>, diagnostics: &mut Diagnostics) -> Vec<Gate> {
-    let mut fail_if = Vec::new();
-    for (text, node) in &table.keys.fail_if {
-        match parse_gate(text) {
-            Ok(gate) => fail_if.push(gate),
-            Err(help) => {
-                diagnostics
-                    .at(
-                        &node.place,
-                        "F0204",
-                        format!("`{}` is not a gate", text.escape_debug()),
-                    )
-                    .label("invalid")
-                    .help(help);
-            }
-        }
-    }
-    fail_if
 }
 
 /// What one arm changes, as for `--set`.

@@ -48,23 +48,34 @@ pub(crate) const RESERVED_NAMES: &[&str] = &["latest", "comparisons"];
 ///   is no `=`.
 /// - A key is required unless it has a `default` or is an `Option` or a `Vec`. `required` on one of those reports the missing
 ///   key and still yields the struct, so that the rules about the other keys are checked too.
-/// - `@derived` lists fields that are not keys and start with their `Default`. `@instead` has hints for keys that users try.
+/// - `optional` lets the table lack a key without which there is no struct. Include such a struct as `Option<Flat<T>>`.
+/// - A block `@derived { ... }` before or after any key lists fields that are not keys and start with their `Default`.
+/// - `@instead` has hints for keys that users try.
+///
+/// Where the keys need no translation, the struct is also the one that is stored and used. The order of its fields is then
+/// that of `resolved.json`, and fingerprints may depend on it.
 #[macro_export]
 macro_rules! keys {
     ($(
         $(#[$meta:meta])*
-        $vis:vis struct $name:ident in $title:literal {$(
-            $(#[doc = $help:literal])+ $(#[serde $serde:tt])*
-            $field:ident $(as $key:literal)?: $type:ty $(= $kind:expr)?
-            $(, default $default:literal)? $(, required $($required:lifetime)?)?;
-        )*}
-        $(@derived { $($(#[$derived_meta:meta])* $derived:ident: $derived_type:ty;)* })?
+        $vis:vis struct $name:ident in $title:literal {
+            $(@derived { $($(#[$first_meta:meta])* $first:ident: $first_type:ty;)* })?
+            $(
+                $(#[doc = $help:literal])+ $(#[serde $serde:tt])*
+                $field:ident $(as $key:literal)?: $type:ty $(= $kind:expr)?
+                $(, default $default:literal)? $(, required $($required:lifetime)?)? $(, optional $($optional:lifetime)?)?;
+                $(@derived { $($(#[$derived_meta:meta])* $derived:ident: $derived_type:ty;)* })?
+            )*
+        }
         $(@instead { $($($tried:literal)|+ => $hint:expr),* $(,)? })?
     )+) => {$(
         $(#[$meta])*
         $vis struct $name {
-            $($(#[doc = $help])+ $(#[serde $serde])* pub $field: $type,)*
-            $($($(#[$derived_meta])* pub $derived: $derived_type,)*)?
+            $($($(#[$first_meta])* pub $first: $first_type,)*)?
+            $(
+                $(#[doc = $help])+ $(#[serde $serde])* pub $field: $type,
+                $($($(#[$derived_meta])* pub $derived: $derived_type,)*)?
+            )*
         }
 
         impl $name {
@@ -76,11 +87,13 @@ macro_rules! keys {
                     // fallback.
                     name: [$($key,)? stringify!($field)][0],
                     kind: [$($kind,)? <$type as $crate::FromValue>::KIND][0],
-                    // The first element applies: true with `required`, false with a `default`, else as the type says.
+                    // The first element applies: true with `required`, false with `optional` or a `default`, else as
+                    // the type says.
                     // `stringify!($default).is_empty()` is a way to write `false` that mentions `$default`.
-                    // `$required` is always empty; a repetition needs a variable to repeat by.
+                    // `$required` and `$optional` are always empty; a repetition needs a variable to repeat by.
                     required: [
                         $($($required)? true,)?
+                        $($($optional)? false,)?
                         $(stringify!($default).is_empty(),)?
                         <$type as $crate::FromValue>::REQUIRED,
                     ][0],
@@ -94,7 +107,10 @@ macro_rules! keys {
             $vis fn read(table: &$crate::Reader, diagnostics: &mut $crate::Diagnostics) -> Option<Self> {
                 let mut keys = Self::SECTION.keys.iter();
                 $(let $field = table.field::<$type>(keys.next()?, diagnostics);)*
-                Some(Self { $($field: $field?,)* $($($derived: Default::default(),)*)? })
+                Some(Self {
+                    $($($first: Default::default(),)*)?
+                    $($field: $field?, $($($derived: Default::default(),)*)?)*
+                })
             }
         }
 
@@ -157,6 +173,11 @@ pub struct Section {
 }
 
 impl Section {
+    /// The names of its own keys, and of those of the structs that it includes.
+    pub fn names(&self) -> Vec<&'static str> {
+        self.all_keys(&[]).iter().map(|key| key.name).collect()
+    }
+
     /// All keys of the table: its own, those of the structs that it includes, and those of `additions`.
     pub fn all_keys(&self, additions: &[Addition]) -> Vec<Key> {
         let mut keys = Vec::new();

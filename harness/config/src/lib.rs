@@ -116,8 +116,8 @@ pub use service::containers::{API_SERVER, Compose, node_name};
 pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::program::{PortName, PortNames, RestartPolicy};
 pub use service::{
-    Block, Branch, COUNTERS, Capture, Connect, Effect, Flow, Group, Listener, MAX_PASSES, Millionths, Repeat,
-    Scenario, Scrape, Selector, Step, Stream,
+    Block, Branch, COUNTERS, Capture, Connect, Effect, Flow, Group, Guarantee, Listener, MAX_PASSES,
+    Millionths, Repeat, Scenario, Scrape, Selector, Step, Stream,
 };
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, REHEARSED_ITERATIONS,

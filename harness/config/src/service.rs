@@ -44,8 +44,8 @@ pub use request::{CommandLine, Connect, Data, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
 pub use scenario::{
-    Block, Branch, Capture, Effect, Flow, Group, Listener, MAX_PASSES, Millionths, Repeat, Scenario, Step,
-    Stream,
+    Block, Branch, Capture, Effect, Flow, Group, Guarantee, Listener, MAX_PASSES, Millionths, Repeat,
+    Scenario, Step, Stream,
 };
 pub use scrape::{Scrape, Selector};
 pub(crate) use scrape::{ScrapeKeys, read_scrapes};
@@ -63,7 +63,7 @@ pub const COPIES: &str = "files";
 
 /// The service under test.
 // Each kind of target is an optional field, not a variant of an enum, because stored runs have that form.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
@@ -177,14 +177,14 @@ keys! {
         /// How much of a response is kept: headers and body, as sent. A larger HTTP body is counted, but checks cannot read it.
         #[serde(rename = "max_answer", default = "default_max_response")]
         max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB";
-    }
-    @derived {
-        /// HTTP/2 instead of HTTP/1.1.
-        #[serde(default)]
-        http2: bool;
-        /// The client certificate and its key, in PEM.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        identity: Option<(PathBuf, PathBuf)>;
+        @derived {
+            /// HTTP/2 instead of HTTP/1.1.
+            #[serde(default)]
+            http2: bool;
+            /// The client certificate and its key, in PEM.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            identity: Option<(PathBuf, PathBuf)>;
+        }
     }
 }
 
@@ -210,14 +210,16 @@ impl Default for Connection {
     }
 }
 
-/// Where the methods and messages of a gRPC service are described.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Proto {
-    /// A `.proto` file, or a descriptor set that `protoc` or `buf` wrote.
-    pub file: PathBuf,
-    /// Directories to search for the file's imports, besides those above the file.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub folders: Vec<PathBuf>,
+keys! {
+    /// Where the methods and messages of a gRPC service are described.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Proto in "[target]" {
+        /// gRPC: the service's `.proto` file, or a descriptor set from `buf build -o` or `protoc --descriptor_set_out`.
+        file as "proto": PathBuf, optional;
+        /// gRPC: directories to search for that file's imports, if they are not beside or above it.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        folders as "import_paths": Vec<PathBuf>;
+    }
 }
 
 impl Service {
@@ -232,34 +234,12 @@ impl Service {
     /// The HTTP interface of a plug-in's system, without loads. Its address is known only in a trial.
     pub(crate) fn of_plugin(timeout: Duration) -> Self {
         Self {
-            url: None,
-            written_texts: Vec::new(),
-            workload: None,
-            managed: None,
-            compose: None,
-            programs: Vec::new(),
-            running: Vec::new(),
-            topology: Topology::default(),
-            ready: None,
             ready_timeout: timeout,
-            headers: Vec::new(),
-            error: None,
             connection: Connection {
                 timeout,
                 ..Connection::default()
             },
-            client: client::Client::default(),
-            proto: None,
-            loads: Vec::new(),
-            checks: Vec::new(),
-            scrapes: Vec::new(),
-            folder: PathBuf::new(),
-            originals: Vec::new(),
-            outside_base_path: None,
-            hosts: Vec::new(),
-            agent_contexts: Vec::new(),
-            agent_image: None,
-            agent_pod: None,
+            ..Self::default()
         }
     }
 

@@ -332,8 +332,7 @@ impl Reader {
 
     /// Like [`Reader::refuse`], for all keys of `section`.
     pub fn refuse_all(&self, section: &Section, help: &str, diagnostics: &mut Diagnostics) {
-        let keys: Vec<&str> = section.all_keys(&[]).iter().map(|key| key.name).collect();
-        self.refuse(&keys, help, diagnostics);
+        self.refuse(&section.names(), help, diagnostics);
     }
 
     /// Reports each of `keys` that the file gives without `needed`.

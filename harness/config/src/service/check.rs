@@ -12,7 +12,7 @@ use super::structured::Structured;
 use super::variables::condition;
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
-use crate::keys::{HOUR, Kind, Table};
+use crate::keys::{Flat, HOUR, Kind, Table};
 use crate::{choices, keys};
 
 /// The most iterations that a load sends to rehearse its read-backs.
@@ -33,28 +33,6 @@ pub struct ServiceCheck {
     /// The read-back request; none if the check applies to the load's own responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ReadBack>,
-}
-
-/// The request that reads back an acknowledged request.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ReadBack {
-    /// The request, whose templates get the values of the acknowledged request.
-    pub request: Request,
-    /// The expression that counts the stored copies; the count must be 1.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub count: Option<Check>,
-    /// How long a write may take to appear. The default is the length of the drain phase.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub within: Option<Duration>,
-    /// Whether a write that appears late is a failure.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub read_your_writes: bool,
-    /// Whether a write with an unknown outcome must be complete or absent.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub atomic: bool,
-    /// Whether every node of the cluster must have the write.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub on_all_nodes: bool,
 }
 
 choices! {
@@ -83,26 +61,42 @@ keys! {
         load: Option<String>;
         /// What is checked.
         when: Moment, default "response";
-        /// after: the read-back request, with the placeholders of the acknowledged request: `GET /orders/{{ id }}`.
-        request: Option<Request>;
+        /// Its read-back.
+        read_back: Option<Flat<ReadBack>>;
         /// after: the headers of the read-back request.
         headers: Vec<(String, Template)> = Kind::Headers;
         /// after: the body of the read-back request. A table or a list is sent as JSON.
         body: Option<Structured>;
-        /// after: counts the stored copies, `count('$.items')`. Zero is a lost write, more than one a duplicate.
-        count: Option<Check>;
-        /// after: how long to retry reading a missing write before it counts as lost. Default: the drain phase, or longer while missing writes keep appearing.
-        within: Option<Duration> = Kind::duration(0, HOUR);
-        /// after: fail the run if a write is missing at first and appears later. Otherwise it is reported as late.
-        read_your_writes: bool, default false;
-        /// after: also read back the writes with an unknown outcome. Each must be complete or absent.
-        atomic: bool, default false;
         /// after: the nodes of a cluster that each write is read back from.
         nodes: Nodes, default "any";
     }
     @instead {
         "status" | "expect" => "put the whole condition in `that`: `that = \"status == 200\"`",
         "tolerate" => "it is a key of the load or of a step, for all their checks together",
+    }
+
+    /// The request that reads back an acknowledged request.
+    #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+    pub struct ReadBack in "[[check]]" {
+        /// after: the read-back request, with the placeholders of the acknowledged request: `GET /orders/{{ id }}`.
+        request: Request, optional;
+        /// after: counts the stored copies, `count('$.items')`. Zero is a lost write, more than one a duplicate.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        count: Option<Check>;
+        /// after: how long to retry reading a missing write before it counts as lost. Default: the drain phase, or longer while missing writes keep appearing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        within: Option<Duration> = Kind::duration(0, HOUR);
+        /// after: fail the run if a write is missing at first and appears later. Otherwise it is reported as late.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        read_your_writes: bool, default false;
+        /// after: also read back the writes with an unknown outcome. Each must be complete or absent.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        atomic: bool, default false;
+        @derived {
+            /// Whether every node of the cluster must have the write.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            on_all_nodes: bool;
+        }
     }
 }
 
@@ -126,19 +120,17 @@ pub(crate) fn read_checks(
             body: keys.body.clone(),
             ..Content::default()
         };
-        let request = content.apply_to_request(keys.request.as_ref(), table, diagnostics);
+        let read_back = keys.read_back.as_ref().map(|Flat(read_back)| read_back);
+        let request = read_back.map(|read_back| &read_back.request);
+        let request = content.apply_to_request(request, table, diagnostics);
 
         if keys.when == Moment::Response {
-            let read_back_keys = [
-                "request",
-                "count",
-                "within",
-                "read_your_writes",
-                "atomic",
-                "nodes",
-            ];
-            let help = "add `when = \"after\"`, or remove it";
-            table.no_effect(&read_back_keys, "for responses to the load", help, diagnostics);
+            let (context, help) = (
+                "for responses to the load",
+                "add `when = \"after\"`, or remove it",
+            );
+            table.no_effect(&ReadBack::SECTION.names(), context, help, diagnostics);
+            table.no_effect(&["nodes"], context, help, diagnostics);
         } else if !table.has("request") {
             let help = "add the read-back request: `request = \"GET /orders/{{ id }}\"`";
             table.report_incomplete("`request` is missing for `when = \"after\"`", help, diagnostics);
@@ -150,14 +142,11 @@ pub(crate) fn read_checks(
         if checks.iter().any(|check| check.name == name) {
             diagnostics.report_duplicate_name(&table.place_of("name"), "check", &name);
         }
-        let read_back_request = if keys.when == Moment::After { request } else { None };
-        let after = read_back_request.map(|request| ReadBack {
+        let read_back = read_back.filter(|_| keys.when == Moment::After);
+        let after = read_back.zip(request).map(|(read_back, request)| ReadBack {
             request,
-            count: keys.count.clone(),
-            within: keys.within,
-            read_your_writes: keys.read_your_writes,
-            atomic: keys.atomic,
             on_all_nodes: keys.nodes == Nodes::All,
+            ..read_back.clone()
         });
         checks.push(ServiceCheck {
             name,

@@ -36,19 +36,6 @@ pub struct ModelSpec {
     pub hold: Duration,
 }
 
-/// How to read the response to an operation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OperationSpec {
-    /// The name of its [`Function`].
-    pub function: String,
-    /// Extracts its result.
-    pub value: Option<Check>,
-    /// The condition under which it took effect.
-    pub applied: Option<Check>,
-    /// Extracts `{{ captured }}`.
-    pub capture: Option<Check>,
-}
-
 impl ModelSpec {
     /// The index of an operation, and of its request.
     pub fn position(&self, function: &str) -> Option<usize> {
@@ -145,6 +132,17 @@ keys! {
         request: Option<Request>, required;
         /// Its headers and body.
         content: Flat<Content>;
+        /// How to read its response.
+        response: Flat<OperationSpec>;
+    }
+
+    /// How to read the response to an operation.
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct OperationSpec in "an operation of a model" {
+        @derived {
+            /// The name of its [`Function`].
+            function: String;
+        }
         /// Where the response has what was read: `json('$.items[*].id')`. Default: the body, or the rows of a query. For
         /// `acquire`: the fencing token.
         value: Option<Check>;
@@ -275,19 +273,16 @@ impl Operation {
             refuse(format!("`applied` is missing in `{name}`"), &help);
         }
 
-        let read_expression =
-            |key: &str, field_of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
-                let table = self.table.as_ref()?;
-                if !function.response_settings.contains(&key) {
-                    table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
-                }
-                field_of(&table.keys).clone()
-            };
+        let mut response = OperationSpec::default();
+        if let Some(table) = &self.table {
+            let mut unused_keys = OperationSpec::SECTION.names();
+            unused_keys.retain(|key| !function.response_settings.contains(key));
+            table.no_effect(&unused_keys, &format!("for `{name}`"), "remove it", diagnostics);
+            response = table.keys.response.0.clone();
+        }
         OperationSpec {
             function: name.to_owned(),
-            value: read_expression("value", |keys| &keys.value, diagnostics),
-            applied: read_expression("applied", |keys| &keys.applied, diagnostics),
-            capture: read_expression("capture", |keys| &keys.capture, diagnostics),
+            ..response
         }
     }
 }
@@ -301,17 +296,13 @@ impl ModelKeys {
         load_section: &Section,
         diagnostics: &mut Diagnostics,
     ) -> Option<(ModelSpec, Vec<Request>)> {
-        let model_keys: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
+        let model_keys = Self::SECTION.names();
         load.refuse_without(&model_keys, "model", diagnostics);
         let model = self.model?.with(&self.promises(load));
         let kind = model.kind();
 
-        let non_model_keys: Vec<_> = load_section
-            .all_keys(&[])
-            .iter()
-            .map(|key| key.name)
-            .filter(|key| !model_keys.contains(key) && *key != "connect")
-            .collect();
+        let mut non_model_keys = load_section.names();
+        non_model_keys.retain(|key| !model_keys.contains(key) && *key != "connect");
         load.no_effect(
             &non_model_keys,
             "with `model`",

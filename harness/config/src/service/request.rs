@@ -136,16 +136,18 @@ impl RequestSpec {
     }
 }
 
-/// A table of values.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Data {
-    /// A CSV or JSON Lines file, relative to the directory of the experiment file.
-    pub file: PathBuf,
-    /// Which row comes next.
-    pub order: RowOrder,
-    /// The names of its columns, if the file has no header.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub columns: Vec<String>,
+keys! {
+    /// A table of values.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Data in "[[load]]" {
+        /// A CSV, JSON or JSON Lines file that supplies one row per request or iteration, or with `login` one per user. The path is relative to the experiment file.
+        file as "data": PathBuf, optional;
+        /// The order in which the rows of `data` are used.
+        order as "rows": RowOrder, default "circular";
+        /// The names of the columns of `data`, if it is a CSV file without a header: `["user", "password"]`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        columns: Vec<String>;
+    }
 }
 
 choices! {
@@ -189,9 +191,10 @@ impl Connect {
     }
 }
 
+#[allow(clippy::derivable_impls, reason = "`choices!` takes no `#[default]`")]
 impl Default for RowOrder {
     fn default() -> Self {
-        crate::defaults::<RequestKeys>().rows
+        Self::Circular
     }
 }
 
@@ -212,12 +215,8 @@ keys! {
         requests: Vec<Table<ListedRequest>>;
         /// A scenario.
         scenario: Flat<ScenarioKeys>;
-        /// A CSV, JSON or JSON Lines file that supplies one row per request or iteration, or with `login` one per user. The path is relative to the experiment file.
-        data: Option<PathBuf>;
-        /// The names of the columns of `data`, if it is a CSV file without a header: `["user", "password"]`.
-        columns: Vec<String>;
-        /// The order in which the rows of `data` are used.
-        rows: RowOrder, default "circular";
+        /// Its table of values.
+        data: Option<Flat<Data>>;
         /// A file of requests in one of vegeta's formats, sent in rotation instead of `request`.
         targets: Option<PathBuf>;
         /// A model.
@@ -285,11 +284,6 @@ impl RequestKeys {
             );
         }
 
-        let data = self.data.clone().map(|file| Data {
-            file,
-            order: self.rows,
-            columns: self.columns.clone(),
-        });
         // A single request also runs as a scenario if it uses a counter such as `vu`, or goes to another server.
         let is_scenario = scenario::KEYS.iter().any(|key| load.has(key))
             || !counters(load).is_empty()
@@ -315,7 +309,7 @@ impl RequestKeys {
         };
 
         Some(RequestSpec {
-            data,
+            data: self.data.clone().map(|Flat(data)| data),
             iterations: self.iterations.0,
             connect: self.connect,
             tolerate: self.response.0.tolerate.map(|share| share.0),

@@ -30,7 +30,7 @@ pub(super) use read::{KEYS, LoadLevelKeys, read};
 pub use stream::Stream;
 pub(crate) use values::Addressed;
 pub use values::Millionths;
-pub use websocket::Listener;
+pub use websocket::{Guarantee, Listener};
 
 /// The steps of a load. They have the same indices as its [requests](crate::RequestSpec::requests): setup, login, iteration, teardown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

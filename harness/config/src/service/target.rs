@@ -12,7 +12,7 @@ use super::program::{ProcessKeys, read_programs};
 use super::route::Topology;
 use super::running::{RunningKeys, Urls};
 use super::runtime::{self, RuntimeKeys};
-use super::workload::{self, WorkloadKeys};
+use super::workload::{self, AgentKeys, Workload};
 use super::{CommandLine, Connection, Proto, Service};
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
@@ -41,7 +41,9 @@ keys! {
         /// Nodes in containers.
         containers: Flat<ContainerKeys>;
         /// A workload on Kubernetes.
-        workload: Flat<WorkloadKeys>;
+        workload: Option<Flat<Workload>>;
+        /// Tally's agents there.
+        agents: Flat<AgentKeys>;
         /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
         _command as "command": Option<CommandLine>;
         /// The environment of `command`.
@@ -58,10 +60,8 @@ keys! {
         headers: Vec<(String, Template)> = Kind::Headers;
         /// The condition under which a response is an error although its status is a success, as in GraphQL: `json('$.errors')`.
         error: Option<(String, Node)>;
-        /// gRPC: the service's `.proto` file, or a descriptor set from `buf build -o` or `protoc --descriptor_set_out`.
-        proto: Option<PathBuf>;
-        /// gRPC: directories to search for that file's imports, if they are not beside or above it.
-        import_paths: Vec<PathBuf>;
+        /// The description of a gRPC service.
+        proto: Option<Flat<Proto>>;
         /// The HTTP version. Default: 1.1, and 2 for gRPC.
         http: Option<Http>;
         /// A PEM file with a client certificate. Requires `key`.
@@ -107,7 +107,12 @@ pub(crate) fn read_target(
     }
 
     target.refuse_without(&["connect_to"], "url", diagnostics);
-    let workload = workload::read(&keys.workload.0, target, diagnostics);
+    let workload = keys.workload.clone().map(|Flat(workload)| Workload {
+        port: keys.topology.0.port.as_deref().map(str::to_owned),
+        agent_image: keys.agents.0.agent_image.clone(),
+        ..workload
+    });
+    let workload = workload::read(workload, target, diagnostics);
     let managed = runtime::read(&keys.runtime.0, file, target, diagnostics);
     if managed.is_none()
         && programs.is_empty()
@@ -129,8 +134,6 @@ pub(crate) fn read_target(
 
     let mut service = Service {
         url: urls.first().cloned(),
-        running: Vec::new(),
-        compose: None,
         workload,
         managed,
         programs,
@@ -154,31 +157,19 @@ pub(crate) fn read_target(
             ..keys.connection.0.clone()
         }
         .with_files_of_url(target),
-        proto: keys.proto.clone().map(|file| Proto {
-            file,
-            folders: keys.import_paths.clone(),
-        }),
-        loads: Vec::new(),
-        checks: Vec::new(),
-        scrapes: Vec::new(),
-        folder: PathBuf::new(),
-        originals: Vec::new(),
-        outside_base_path: None,
-        written_texts: Vec::new(),
-        hosts: Vec::new(),
-        agent_contexts: Vec::new(),
-        agent_image: None,
-        agent_pod: keys.workload.0.agent_pod.clone(),
+        proto: keys.proto.clone().map(|Flat(proto)| proto),
+        written_texts: written_texts(file, target),
+        agent_pod: keys.agents.0.agent_pod.clone(),
+        ..Service::default()
     };
 
-    service.written_texts = written_texts(file, target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     // The containers could not be listed, which has been reported. The checks below would only add follow-up errors.
     if service.has_containers() && service.running.is_empty() {
         return (service, is_grpc);
     }
     if !target.has("workload") {
-        service.agent_image.clone_from(&keys.workload.0.agent_image);
+        service.agent_image.clone_from(&keys.agents.0.agent_image);
     }
     service.read_urls(urls, target, diagnostics);
     service.read_roles(target, diagnostics);

@@ -5,45 +5,72 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::program::PortName;
 use crate::diagnose::Diagnostics;
 use crate::keys;
 use crate::keys::{Field, FromValue, Kind, Reader, defaults};
 
-/// An existing Deployment or StatefulSet behind a Service and, if it has one, under an autoscaler.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Workload {
-    /// Its namespace, kind and name.
-    pub object: WorkloadName,
-    /// Its Service, if several lead to its pods.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub service: Option<String>,
-    /// Name or number of the Service's port, if it has several.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub port: Option<String>,
-    /// Objects that are applied before a trial and reverted after it, relative to the directory of the experiment file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub manifest: Option<PathBuf>,
-    /// A change of its autoscaler for a trial, as `kubectl patch` takes it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub patch: Option<String>,
-    /// Whether the load goes to its pods through the API server.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub port_forward: bool,
-    /// The image of agents on the cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub agent_image: Option<String>,
-    /// Whether its autoscaler is deleted and recreated before a trial, which resets its stabilization window.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub recreate_autoscaler: bool,
-    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, relative to the directory of
-    /// the experiment file.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scaler: Option<String>,
-    /// Contexts of the kubeconfig that may be used; at least one.
-    pub contexts: Vec<String>,
-    /// How many pods must stay ready during a fault.
-    pub min_ready: u32,
+keys! {
+    /// An existing Deployment or StatefulSet behind a Service and, if it has one, under an autoscaler. Its paths are relative
+    /// to the directory of the experiment file.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Workload in "[target]" {
+        /// The Deployment or StatefulSet to test on Kubernetes: `shop/deployment/checkout`. Tally finds its Service and autoscaler.
+        /// With `pods`, also pods by their labels: `db/pods/cnpg.io/cluster=pg`.
+        object as "workload": WorkloadName, optional;
+        /// workload: the Service to use, if several select its pods. pods: send the load through this Service instead of to each pod.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        service: Option<String>;
+        @derived {
+            /// Name or number of the Service's port, if it has several.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            port: Option<String>;
+        }
+        /// workload: a file with a HorizontalPodAutoscaler or a KEDA ScaledObject that replaces its autoscaler during a trial.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        manifest: Option<PathBuf>;
+        /// workload: a merge patch or JSON patch that is applied to its autoscaler during a trial: `spec: {maxReplicas: 9}`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        patch: Option<String>;
+        /// workload: send the load to its pods through the API server. This is slow, and meant for a first test.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        port_forward: bool, default false;
+        @derived {
+            /// The image of agents on the cluster.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            agent_image: Option<String>;
+            /// Whether its autoscaler is deleted and recreated before a trial, which resets its stabilization window.
+            #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+            recreate_autoscaler: bool;
+        }
+        /// workload: [your own program](../guides/autoscalers.md#a-workload-on-kubernetes) that replaces its autoscaler
+        /// during a trial: `./mine.py`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        scaler: Option<String>;
+        @derived {
+            /// Contexts of the kubeconfig that may be used; at least one.
+            contexts: Vec<String>;
+            /// How many pods must stay ready during a fault.
+            min_ready: u32;
+        }
+    }
+
+    pub(crate) struct AgentKeys in "[target]" {
+        /// The image of [Tally's agents on Kubernetes](../guides/kubernetes.md#agents). Default: on kind, Tally builds that of
+        /// the node agent; `--in-cluster` alone uses `tally:dev`.
+        agent_image: Option<String>;
+        /// YAML that is [merged into the pod of each agent](../guides/kubernetes.md#changing-the-pod):
+        /// `spec: {imagePullSecrets: [{name: registry}]}`.
+        agent_pod: Option<String>;
+    }
+
+    pub(crate) struct WorkloadSafety in "[safety]" {
+        /// The kubeconfig contexts that may be used. A workload on Kubernetes needs at least one, and so does `--in-cluster`.
+        contexts: Vec<String>;
+        /// How many pods of a workload must stay ready. A fault that would leave fewer is not injected.
+        min_ready: u32 = Kind::integer(0, 10_000), default 1;
+        /// Delete and recreate the workload's autoscaler before each trial, instead of waiting for its stabilization window.
+        recreate_autoscaler: bool, default false;
+    }
 }
 
 impl Workload {
@@ -75,45 +102,16 @@ impl Workload {
     }
 }
 
-keys! {
-    pub(crate) struct WorkloadKeys in "[target]" {
-        /// The Deployment or StatefulSet to test on Kubernetes: `shop/deployment/checkout`. Tally finds its Service and autoscaler.
-        /// With `pods`, also pods by their labels: `db/pods/cnpg.io/cluster=pg`.
-        workload: Option<WorkloadName>;
-        /// workload: the Service to use, if several select its pods. pods: send the load through this Service instead of to each pod.
-        service: Option<String>;
-        /// workload: a file with a HorizontalPodAutoscaler or a KEDA ScaledObject that replaces its autoscaler during a trial.
-        manifest: Option<PathBuf>;
-        /// workload: a merge patch or JSON patch that is applied to its autoscaler during a trial: `spec: {maxReplicas: 9}`.
-        patch: Option<String>;
-        /// workload: send the load to its pods through the API server. This is slow, and meant for a first test.
-        port_forward: bool, default false;
-        /// The image of [Tally's agents on Kubernetes](../guides/kubernetes.md#agents). Default: on kind, Tally builds that of
-        /// the node agent; `--in-cluster` alone uses `tally:dev`.
-        agent_image: Option<String>;
-        /// YAML that is [merged into the pod of each agent](../guides/kubernetes.md#changing-the-pod):
-        /// `spec: {imagePullSecrets: [{name: registry}]}`.
-        agent_pod: Option<String>;
-        /// workload: [your own program](../guides/autoscalers.md#a-workload-on-kubernetes) that replaces its autoscaler
-        /// during a trial: `./mine.py`.
-        scaler: Option<String>;
-    }
-
-    pub(crate) struct WorkloadSafety in "[safety]" {
-        /// The kubeconfig contexts that may be used. A workload on Kubernetes needs at least one, and so does `--in-cluster`.
-        contexts: Vec<String>;
-        /// How many pods of a workload must stay ready. A fault that would leave fewer is not injected.
-        min_ready: u32 = Kind::integer(0, 10_000), default 1;
-        /// Delete and recreate the workload's autoscaler before each trial, instead of waiting for its stabilization window.
-        recreate_autoscaler: bool, default false;
-    }
-}
-
 pub(super) const NEEDS_WORKLOAD: &str = "it only applies to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or remove it";
 const STARTS_NOTHING: &str = "a workload is already running, so Tally starts no programs: remove it";
 
-/// Reads the workload that `target` names, if any; [`read_safety`] completes it.
-pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagnostics) -> Option<Workload> {
+/// Reports the keys of `target` that need a workload or contradict it, and returns its `workload`, which [`read_safety`]
+/// completes.
+pub(super) fn read(
+    workload: Option<Workload>,
+    target: &Reader,
+    diagnostics: &mut Diagnostics,
+) -> Option<Workload> {
     if !target.has("workload") {
         target.refuse(
             &["service", "manifest", "patch", "port_forward", "scaler"],
@@ -136,27 +134,14 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
         }
     }
 
-    let object = keys.workload.clone()?;
+    let workload = workload?;
     let autoscaler_keys = ["scaler", "manifest", "patch"]
         .into_iter()
         .filter(|key| target.has(key));
     let help = "use only one of `scaler`, `manifest` and `patch`";
     let all_but_first: Vec<_> = autoscaler_keys.skip(1).collect();
     target.refuse(&all_but_first, help, diagnostics);
-    Some(Workload {
-        service: keys.service.clone(),
-        // An invalid `port` was already reported when [target] was read.
-        port: target
-            .get::<PortName>("port", &mut Diagnostics::default())
-            .as_deref()
-            .map(str::to_owned),
-        manifest: keys.manifest.clone(),
-        patch: keys.patch.clone(),
-        port_forward: keys.port_forward,
-        agent_image: keys.agent_image.clone(),
-        scaler: keys.scaler.clone(),
-        ..Workload::new(object)
-    })
+    Some(workload)
 }
 
 /// Applies the workload's keys of `[safety]`, which is `table` if the file has it.

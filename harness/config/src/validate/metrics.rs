@@ -168,8 +168,8 @@ fn missing_check_help(service: &Service, metric: Metric) -> Option<&'static str>
         .iter()
         .filter_map(|spec| spec.scenario.as_ref()?.listen.as_ref());
     if listeners.any(|listener| match metric {
-        Metric::Lost => listener.loses_none,
-        Metric::Duplicated => listener.duplicates_none,
+        Metric::Lost => listener.delivery.loses_none,
+        Metric::Duplicated => listener.delivery.duplicates_none,
         _ => metric == Metric::DeliveryTime,
     }) {
         return None;

@@ -117,8 +117,8 @@ pub(super) fn contract(listener: &Listener, experiment: &Experiment, service: &S
                 scenario.map(|scenario| (index - scenario.login.start) as u16),
             ),
             is_acknowledged: waits || !spec.requests[index].needs_websocket(),
-            loses_none: listener.loses_none,
-            duplicates_none: listener.duplicates_none,
+            loses_none: listener.delivery.loses_none,
+            duplicates_none: listener.delivery.duplicates_none,
             fifo: listener.fifo,
             within: tally_base::nanos(listener.within),
         })

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tally_request::Check;
 
 use super::values::{Addressed, Conditions, Millionths};
-use super::websocket::{Listen, WebSocketKeys};
+use super::websocket::{Listener, WebSocketKeys};
 use super::{Effect, Repeat, Stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
@@ -56,7 +56,7 @@ keys! {
         /// The steps are guesses, as those of an [import](../guides/importing.md#from-an-openapi-description). One that never works in the rehearsal ends the trial before its load, as inconclusive.
         inferred: bool, default false;
         /// The users [listen](../guides/grpc-and-streams.md#check-delivery) on their WebSockets for the messages of a load: `listen.to = "chat"`.
-        listen: Option<Table<Listen>>;
+        listen: Option<Listener>;
     }
 
     pub(crate) struct EntryKeys in "[[load.steps]]" {

@@ -12,7 +12,7 @@ use tally_request::{Check, Request, Template};
 
 use super::keys::{EntryKeys, OnFailure, ResponseKeys, Sampled, ScenarioKeys, Steps, Variable};
 use super::websocket::USES;
-use super::{Addressed, Branch, Capture, Effect, Flow, Listener, Scenario, Step, flow, stream};
+use super::{Addressed, Branch, Capture, Effect, Flow, Scenario, Step, flow, stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{Reader, Table};
@@ -85,7 +85,7 @@ pub(crate) fn read(
             is_inferred: keys.inferred,
             session: keys.session,
             declares_id: declares_id(load),
-            listen: keys.listen.as_ref().map(Listener::of),
+            listen: keys.listen.clone(),
             ..Scenario::default()
         },
         requests: Vec::new(),

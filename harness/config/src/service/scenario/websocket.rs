@@ -9,7 +9,7 @@ use tally_request::Request;
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys;
-use crate::keys::{DAY, Kind, Reader, Table};
+use crate::keys::{DAY, Field, FromValue, Kind, Reader};
 use crate::service::model::DeliveryKind;
 use crate::service::structured::Structured;
 
@@ -34,11 +34,14 @@ keys! {
         answer: Vec<String>;
     }
 
-    pub(crate) struct Listen in "`listen`" {
+    /// What the users of a load listen for, and what is promised to them.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Listener in "`listen`" {
         /// The load, or `LOAD.STEP`, whose messages each listener is to get. Each has `{{ id }}`.
         to: String;
         /// How often a listener gets a message. Default: not checked.
-        delivery: Option<DeliveryKind>;
+        #[serde(flatten)]
+        delivery: Guarantee;
         /// Each sender's messages arrive in the order in which it sent them.
         fifo: bool, default false;
         /// A message is lost if it has not arrived after this time without a fault, or after twice the longest delivery.
@@ -48,35 +51,28 @@ keys! {
     }
 }
 
-/// What the users of a load listen for, and what is promised to them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listener {
-    /// The sender: `LOAD` or `LOAD.STEP`.
-    pub to: String,
+/// How often a listener gets a message. The default promises nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guarantee {
     /// Whether every message arrives.
     pub loses_none: bool,
     /// Whether none arrives twice.
     pub duplicates_none: bool,
-    /// Whether they arrive in the order in which they were sent.
-    pub fifo: bool,
-    /// The least time after which a message is lost.
-    pub within: Duration,
-    /// A text that the messages contain.
-    pub containing: Option<String>,
 }
 
-impl Listener {
-    pub(super) fn of(table: &Table<Listen>) -> Self {
-        let keys = &table.keys;
-        let is_among = |kinds: [DeliveryKind; 2]| keys.delivery.is_some_and(|kind| kinds.contains(&kind));
-        Self {
-            to: keys.to.clone(),
-            loses_none: is_among([DeliveryKind::AtLeast, DeliveryKind::Exactly]),
-            duplicates_none: is_among([DeliveryKind::AtMost, DeliveryKind::Exactly]),
-            fifo: keys.fifo,
-            within: keys.within,
-            containing: keys.containing.clone(),
-        }
+impl FromValue for Guarantee {
+    const KIND: Kind = DeliveryKind::KIND;
+    const REQUIRED: bool = false;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        DeliveryKind::from_value(field, diagnostics).map(|kind| Self {
+            loses_none: matches!(kind, DeliveryKind::AtLeast | DeliveryKind::Exactly),
+            duplicates_none: matches!(kind, DeliveryKind::AtMost | DeliveryKind::Exactly),
+        })
+    }
+
+    fn absent() -> Option<Self> {
+        Some(Self::default())
     }
 }
 
