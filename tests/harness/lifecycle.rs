@@ -292,4 +292,13 @@ fn a_stored_run_gives_the_same_bytes_again() {
     // Nothing can be created in /proc, not even by root.
     let unwritten = sandbox.tally(&["report", "latest", "--out", "/proc/page.html"]);
     assert!(!unwritten.expect(5).err.contains("runs are named"));
+    // No file can replace a folder.
+    let check_file = sandbox.path("runs/small/latest/check.json");
+    std::fs::remove_file(&check_file).unwrap();
+    std::fs::create_dir(&check_file).unwrap();
+    let problem = sandbox.tally(&["check", "small/latest"]).expect(5).err;
+    assert!(
+        problem.contains("check.json") && !problem.contains("runs are named"),
+        "{problem}"
+    );
 }

@@ -338,6 +338,8 @@ fn every_command_has_a_manual_page() {
     }
     sandbox.write("file", "");
     sandbox.tally(&["manual", "file"]).expect(2);
+    // Nothing can be created in /proc, not even by root.
+    sandbox.tally(&["manual", "/proc/man"]).expect(5);
 }
 
 /// A dry run prints the timeline and leaves no file, folder or process.

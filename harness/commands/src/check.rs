@@ -12,12 +12,15 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tally_checkers::{AuditLimit, Options, Safety};
-use tally_history::{Document, HistoryError, RunReader, RunStatus, describe_changes};
+use tally_history::{Document, RunReader, RunStatus, describe_changes};
 
 use crate::global::Global;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
 use tally_runner::run::{Extent, check_options, excuse_interference, plan_of, recheck, verdict};
+
+const NAMING_HELP: &str =
+    "runs are named `latest`, `burst/latest`, or by their path; a history in a file needs --model";
 
 /// The flags of `tally check`.
 #[derive(Debug, Args)]
@@ -59,61 +62,43 @@ impl Check {
 }
 
 /// Checks every trial of every run again.
-pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
-    match args.history.model() {
-        Ok(None) => {}
-        Ok(Some(model)) => {
-            return history::run(
-                &args.runs,
-                model,
-                &args.history,
-                &args.with_limits(Options::default()),
-                output,
-            );
-        }
-        Err(error) => {
-            output.error(&error, None);
-            return Exit::BadInput;
-        }
+pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Result<Exit, CommandError> {
+    if let Some(model) = args.history.model()? {
+        let options = args.with_limits(Options::default());
+        return history::run(&args.runs, model, &args.history, &options, output);
     }
 
     let mut exit = Exit::Pass;
     let mut reports = Vec::new();
     for run_name in &args.runs {
         let checked = RunReader::open(&global.runs_dir, run_name)
-            .map_err(|error| (Exit::BadInput, error.to_string()))
+            .map_err(|error| CommandError::refusal(error, NAMING_HELP))
             .and_then(|run| check_run(&run, args, output));
         match checked {
             Ok((run_exit, report)) => {
                 exit = exit.worse(run_exit);
                 reports.push(report);
             }
-            Err((run_exit, problem)) => {
-                output.error(
-                    &problem,
-                    Some("runs are named `latest`, `burst/latest`, or by their path; a history in a file needs --model"),
-                );
-                exit = exit.worse(run_exit);
-            }
+            Err(error) => exit = exit.worse(output.report(error)),
         }
     }
 
     output.document(&json!({ "exit_code": exit.code(), "runs": reports }));
-    exit
+    Ok(exit)
 }
 
-/// The verdict of a run with its JSON report, or the exit code with the reason why the run cannot be checked.
-type CheckOutcome = Result<(Exit, Value), (Exit, String)>;
-
-fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
-    let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
-    let stored_trials = run.trials().map_err(unreadable)?;
+/// The verdict of a run, with its JSON report.
+fn check_run(run: &RunReader, args: &Check, output: &Output) -> Result<(Exit, Value), CommandError> {
+    let stored_trials = run.trials().map_err(CommandError::environment)?;
     if stored_trials.is_empty() {
-        return Err((Exit::BadInput, format!("{} has no trial to check", run.id())));
+        return Err(CommandError::refusal(
+            format!("{} has no trial to check", run.id()),
+            NAMING_HELP,
+        ));
     }
     let status = run.record().status;
     let mut gaps = record_gaps(run, stored_trials.len());
-    let changed = run.changed().map_err(unreadable)?;
+    let changed = run.changed().map_err(CommandError::environment)?;
     // A run that has not finished has no results, and edited ones prove nothing.
     let mut results: Option<RunReport> = run.document(Document::Results).ok();
     if changed.iter().any(|file| file == Path::new("results.json")) {
@@ -137,10 +122,11 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
         let mut report = tally_runner::registry()
             .history
             .check(&trial, &args.with_limits(options))
-            .map_err(unreadable)?;
+            .map_err(CommandError::environment)?;
         let first_claim = claims.len();
         let mut rechecked = recheck(&mut report, extent(status), results.as_ref(), trial.number());
-        let interference = excuse_interference(&trial, &mut rechecked, &mut []).map_err(unreadable)?;
+        let interference =
+            excuse_interference(&trial, &mut rechecked, &mut []).map_err(CommandError::environment)?;
         for claim in rechecked {
             claims.push(Claim {
                 trial: trial.number(),
@@ -199,7 +185,8 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
     }
     // A run that is still in progress will write its own `check.json`.
     if status != RunStatus::Running {
-        run.write_json(Document::Check, &trials).map_err(unreadable)?;
+        run.write_json(Document::Check, &trials)
+            .map_err(CommandError::environment)?;
     }
     Ok((
         verdict(&claims),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 use crate::global::Global;
 use crate::unused_flags::{self, Rule};
@@ -25,13 +25,13 @@ pub trait CommandPlugin {
     /// Runs the command in `matches`. Returns none if the built-in command should run instead.
     ///
     /// # Errors
-    /// If `matches` is not of the command line that [`CommandPlugin::extend`] returned.
+    /// Why the command could not do its work.
     fn run(
         &self,
         matches: &ArgMatches,
         global: &Global,
         output: &Output,
-    ) -> Result<Option<Exit>, clap::Error>;
+    ) -> Result<Option<Exit>, CommandError>;
 }
 
 #[derive(Debug, Subcommand)]
@@ -131,7 +131,7 @@ pub fn main(plugin: Option<&dyn CommandPlugin>) -> Exit {
         let matches = parse(std::env::args_os(), plugin)?;
         let global = Global::from_arg_matches(&matches)?;
         let output = Output::new(global.style());
-        let exit = dispatch(&matches, plugin, &global, &output)?;
+        let exit = dispatch(&matches, plugin, &global, &output).unwrap_or_else(|error| output.report(error));
         output.finish(exit);
         Ok(exit)
     };
@@ -145,12 +145,11 @@ fn dispatch(
     plugin: Option<&dyn CommandPlugin>,
     global: &Global,
     output: &Output,
-) -> Result<Exit, clap::Error> {
-    if let Some(dir) = &global.dir
-        && let Err(error) = std::env::set_current_dir(dir)
-    {
-        output.error(&format!("cannot work in {}: {error}", dir.display()), None);
-        return Ok(Exit::BadInput);
+) -> Result<Exit, CommandError> {
+    if let Some(dir) = &global.dir {
+        std::env::set_current_dir(dir).map_err(|error| {
+            CommandError::bad_input(error).context(format!("cannot work in {}", dir.display()))
+        })?;
     }
 
     if let Some(plugin) = plugin
@@ -159,7 +158,7 @@ fn dispatch(
         return Ok(exit);
     }
 
-    Ok(match Command::from_arg_matches(matches)? {
+    match Command::from_arg_matches(matches)? {
         Command::Load(args) => load::run(&args, global, output),
         Command::Run(args) => run::run(&args, None, global, output),
         Command::Hunt(args) => hunt::run(&args, global, output),
@@ -168,7 +167,7 @@ fn dispatch(
             let given = matches.subcommand_matches("import").unwrap_or(matches);
             import::run(&args, given, output)
         }
-        Command::Validate(args) => validate::run(&args, output),
+        Command::Validate(args) => Ok(validate::run(&args, output)),
         Command::Explain(args) => explain::run(&args, output),
         Command::Report(mut args) => {
             args.runs = latest::resolve_runs(&global.runs_dir, &args.runs, output);
@@ -195,10 +194,10 @@ fn dispatch(
             let no_plugin_replay: hpa_replay::ReplayTrial = |_, _, _, _| Ok(None);
             hpa_replay::run(&args, no_plugin_replay, global, output)
         }
-        Command::HpaCases(args) => hpa_cases::run(&args, output),
+        Command::HpaCases(args) => Ok(hpa_cases::run(&args, output)),
         Command::Schema => schema::run(output),
-        Command::Completions(args) => completions::run(&args, definition(plugin), output),
+        Command::Completions(args) => Ok(completions::run(&args, definition(plugin), output)),
         Command::Manual(args) => manual::run(&args, definition(plugin), output),
-        Command::Serve(args) => serve::run(&args),
-    })
+        Command::Serve(args) => Ok(serve::run(&args)),
+    }
 }

@@ -6,7 +6,7 @@ use crate::global::Global;
 use crate::overwrite;
 use clap::Args;
 use tally_history::Gate;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::comparison::{PAGE, gather, present, present_recovery};
 
 /// The flags of `tally compare`.
@@ -36,8 +36,7 @@ pub(crate) struct Compare {
 pub(crate) fn check_gates<'a>(
     gates: &[Gate],
     loads: impl IntoIterator<Item = &'a String>,
-    output: &Output,
-) -> Result<(), Exit> {
+) -> Result<(), CommandError> {
     let loads: std::collections::BTreeSet<&str> = loads.into_iter().map(String::as_str).collect();
     let Some(unknown) = gates
         .iter()
@@ -47,50 +46,32 @@ pub(crate) fn check_gates<'a>(
         return Ok(());
     };
     let help = (!loads.is_empty()).then(|| tally_config::one_of(unknown, loads));
-    output.error(
-        &format!("--fail-if: no results are kept for a load or step `{unknown}`"),
-        help.as_deref(),
-    );
-    Err(Exit::BadInput)
+    let problem = format!("--fail-if: no results are kept for a load or step `{unknown}`");
+    Err(CommandError::bad_input(problem).with_help(help.as_deref()))
 }
 
 /// Compares runs and comparisons that are stored.
-pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
-    if let Some(into) = &args.into
-        && let Err(exit) =
-            overwrite::check_with_page(&into.join(PAGE), &["results.json", "summary.txt"], output)
-    {
-        return exit;
+pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Result<Exit, CommandError> {
+    if let Some(into) = &args.into {
+        overwrite::check_with_page(&into.join(PAGE), &["results.json", "summary.txt"])?;
     }
 
-    let default_runs = if args.runs.is_empty() {
-        match crate::latest::default_compare_arguments(&global.runs_dir) {
-            Ok(default_runs) => default_runs,
-            Err(problem) => {
-                let help = "`tally run FILE --against ARM` runs two arms side by side; `tally compare old=RUN new=RUN` takes any runs";
-                output.error(&problem, Some(help));
-                return Exit::BadInput;
-            }
-        }
+    let run_names = if args.runs.is_empty() {
+        let help = "`tally run FILE --against ARM` runs two arms side by side; `tally compare old=RUN new=RUN` takes any runs";
+        &crate::latest::default_compare_arguments(&global.runs_dir)
+            .map_err(|problem| CommandError::refusal(problem, help))?
     } else {
-        Vec::new()
-    };
-
-    let run_names = if default_runs.is_empty() {
         &args.runs
-    } else {
-        &default_runs
     };
-    let gathered = match gather(&global.runs_dir, run_names) {
-        Ok(gathered) => gathered,
-        Err(problems) => {
-            let help = "runs are named `latest`, `burst/latest`, or by their path, with LABEL= before it if you like; a run without results was not judged";
-            for missing in problems {
-                output.error(&format!("{}: {}", missing.wanted, missing.problem), Some(help));
-            }
-            return Exit::BadInput;
-        }
-    };
+    let help = "runs are named `latest`, `burst/latest`, or by their path, with LABEL= before it if you like; a run without results was not judged";
+    let gathered = gather(&global.runs_dir, run_names).map_err(|missing| {
+        CommandError::Several(
+            missing
+                .into_iter()
+                .map(|run| CommandError::refusal(run, help))
+                .collect(),
+        )
+    })?;
 
     let trials = gathered
         .arms
@@ -100,45 +81,32 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     let loads_and_endpoints = trials
         .flat_map(|trial| &trial.summary.breakdown)
         .flat_map(|breakdown| breakdown.loads.iter().chain(&breakdown.endpoints));
-    if let Err(exit) = check_gates(
-        &args.fail_if,
-        loads_and_endpoints.map(|group| &group.name),
-        output,
-    ) {
-        return exit;
-    }
+    check_gates(&args.fail_if, loads_and_endpoints.map(|group| &group.name))?;
 
     let directory = match &args.into {
         Some(out_dir) => std::fs::create_dir_all(out_dir)
             .map(|()| out_dir.clone())
-            .map_err(|error| format!("{}: {error}", out_dir.display())),
+            .map_err(|error| CommandError::environment(error).context(out_dir.display())),
         None => {
             let first = gathered.arms.first().and_then(|arm| arm.runs.first());
             let name = first.map_or("", |run| run.report.name.as_str());
-            tally_history::comparison_directory(&global.runs_dir, name).map_err(|error| error.to_string())
+            tally_history::comparison_directory(&global.runs_dir, name).map_err(CommandError::environment)
         }
     };
-    let directory = match directory {
-        Ok(directory) => directory,
-        Err(problem) => {
-            output.error(&problem, Some("choose another place with --out"));
-            return Exit::Environment;
-        }
-    };
+    let directory = directory.map_err(|error| error.with_help("choose another place with --out"))?;
 
     if args.recovery {
         let (exit, recovery) = present_recovery(gathered, &directory, output);
         output.document(
             &serde_json::json!({ "exit_code": exit.code(), "directory": directory, "recovery": recovery }),
         );
-        return exit;
+        return Ok(exit);
     }
 
-    let (exit, comparison) = present(gathered, &directory, &args.fail_if, None, args.format, output);
-    if let Some(comparison) = comparison {
-        output.document(&serde_json::json!({
-            "exit_code": exit.code(), "directory": directory, "comparison": comparison,
-        }));
-    }
-    exit
+    let (exit, comparison) = present(gathered, &directory, &args.fail_if, None, args.format, output)?;
+
+    output.document(&serde_json::json!({
+        "exit_code": exit.code(), "directory": directory, "comparison": comparison,
+    }));
+    Ok(exit)
 }

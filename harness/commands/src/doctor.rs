@@ -13,7 +13,7 @@ use crate::global::Global;
 use engine::Engine;
 use tally_config::{Environment, Format, TargetKind};
 use tally_core::{Capability, KindInfo};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// The flags of `tally doctor`.
 #[derive(Debug, Args)]
@@ -162,7 +162,15 @@ fn check_docker(works: bool) -> Finding {
 }
 
 /// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
-pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, output: &Output) -> Exit {
+///
+/// # Errors
+/// If the experiment cannot be read, or its cluster cannot be asked.
+pub fn run(
+    args: &Doctor,
+    extra: &dyn Fn() -> Vec<Finding>,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     if let Some(file) = &args.file {
         return crate::workload::check_permissions(file, args.in_cluster, output);
     }
@@ -234,10 +242,10 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
     }
     output.document(&findings);
     if findings.iter().any(|finding| finding.state == State::Missing) {
-        Exit::Environment
+        Ok(Exit::Environment)
     } else {
         output.note("next: tally demo");
-        Exit::Pass
+        Ok(Exit::Pass)
     }
 }
 

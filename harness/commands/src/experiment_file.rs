@@ -5,11 +5,8 @@ use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-use tally_output::{Exit, Output, sanitize};
+use tally_output::{CommandError, Exit, Output, sanitize};
 use toml::{Table, Value};
-
-/// An error message, and the help that is printed below it.
-pub(super) type ProblemWithHelp = (String, String);
 
 pub(super) fn text(text: &str) -> Value {
     Value::String(text.to_owned())
@@ -21,7 +18,7 @@ pub(super) fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
 }
 
 /// Writes `keys` as TOML in the given order, without empty lists. The caller must put plain values before tables.
-pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, ProblemWithHelp> {
+pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, CommandError> {
     let mut document = String::new();
     for (key, value) in keys {
         if matches!(&value, Value::Array(list) if list.is_empty()) {
@@ -30,8 +27,7 @@ pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Resu
         let is_plain = !matches!(value, Value::Table(_) | Value::Array(_));
         let entry = Value::Table(Table::from_iter([(key.to_owned(), value)]));
         let entry = to_printable_toml(entry).map_err(|error| {
-            let help = "please report this".to_owned();
-            (format!("`{key}` makes no file: {error}"), help)
+            CommandError::refusal(error, "please report this").context(format!("`{key}` makes no file"))
         })?;
         if !is_plain {
             document.push('\n');
@@ -82,7 +78,7 @@ fn to_printable_toml(mut table: Value) -> Result<String, toml::ser::Error> {
 }
 
 /// Host and port from curl's `HOST:PORT:HOST:PORT`, or from `HOST:PORT`.
-pub(super) fn connect_to(value: &str) -> Result<String, ProblemWithHelp> {
+pub(super) fn connect_to(value: &str) -> Result<String, CommandError> {
     // The colons of an IPv6 address such as `[::1]` separate nothing.
     let mut is_in_brackets = false;
     let parts: Vec<&str> = value
@@ -99,31 +95,27 @@ pub(super) fn connect_to(value: &str) -> Result<String, ProblemWithHelp> {
         [host, port] | [_, _, host, port] if !host.is_empty() && !port.is_empty() => {
             Ok(format!("{host}:{port}"))
         }
-        _ => Err((
+        _ => Err(CommandError::refusal(
             format!("`{}` names no place to connect to", value.escape_debug()),
-            "write `HOST:PORT`, such as `127.0.0.1:8443`".to_owned(),
+            "write `HOST:PORT`, such as `127.0.0.1:8443`",
         )),
     }
 }
 
 /// Writes a new file, and says how to run it. If it contains credentials, only its owner can read it.
-pub(super) fn save(file: &Path, text: &str, output: &Output) -> Exit {
+pub(super) fn save(file: &Path, text: &str, output: &Output) -> Result<Exit, CommandError> {
     if file.exists() {
-        output.error(&format!("{} exists", file.display()), Some("name another file"));
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("{} exists", file.display()),
+            "name another file",
+        ));
     }
     let has_credentials = tally_secrets::conceal_source(text) != text;
     let mode = if has_credentials { 0o600 } else { 0o666 };
     let created = File::options().write(true).create_new(true).mode(mode).open(file);
-    match created.and_then(|mut file| file.write_all(text.as_bytes())) {
-        Ok(()) => {
-            output.note(&format!("wrote {}; nothing was sent", file.display()));
-            output.note(&format!("next: tally run {}", file.display()));
-            Exit::Pass
-        }
-        Err(error) => {
-            output.error(&format!("{} cannot be written: {error}", file.display()), None);
-            Exit::Environment
-        }
-    }
+    let written = created.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| CommandError::unwritable(file, error))?;
+    output.note(&format!("wrote {}; nothing was sent", file.display()));
+    output.note(&format!("next: tally run {}", file.display()));
+    Ok(Exit::Pass)
 }

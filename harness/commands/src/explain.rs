@@ -13,7 +13,7 @@ use tally_workloads::{CATALOG, catalog_entry};
 use crate::launcher::Services;
 use crate::source;
 use crate::validate::load;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::run::Launcher as _;
 
 /// The flags of `tally explain`.
@@ -30,9 +30,9 @@ const NAME_COLUMN: usize = 18;
 
 /// Prints the explanation. A name such as `burst` can be both a word of experiments and an experiment; then both are
 /// explained.
-pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
+pub(crate) fn run(args: &Explain, output: &Output) -> Result<Exit, CommandError> {
     if args.what.is_empty() {
-        return list_all_names(output);
+        return Ok(list_all_names(output));
     }
 
     let what = args.what.join(" ");
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
             .map(|exit| meaning_to_json(&verdict_meaning(exit)))
             .to_vec();
         output.document(&json!({ "what": what, "help": null, "meanings": entries }));
-        return Exit::Pass;
+        return Ok(Exit::Pass);
     }
 
     let path = Path::new(what);
@@ -59,42 +59,37 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 
     let is_experiment = path.is_file() || catalog_entry(what).is_some();
     if !is_experiment && meanings.is_empty() {
-        output.error(
-            &format!(
+        return Err(CommandError::refusal(
+            format!(
                 "nothing is called `{what}`: no file, no experiment of the catalog, no name in one, and no verdict"
             ),
-            Some(&suggest_name(what)),
-        );
-        return Exit::BadInput;
+            suggest_name(what),
+        ));
     }
 
     let help = meanings.first().map(|meaning| meaning.help);
     let entries: Vec<_> = meanings.iter().map(meaning_to_json).collect();
     if !is_experiment {
         output.document(&json!({ "what": what, "help": help, "meanings": entries }));
-        return Exit::Pass;
+        return Ok(Exit::Pass);
     }
 
-    match load(path, &[], output) {
-        Ok((_, experiment)) => {
-            Services.register_secrets(&experiment, Path::new(""));
-            let text = tally_config::explain(&experiment, &tally_runner::registry().format);
-            output.line(&text);
-            if experiment.service().is_some() {
-                output.line(
-                    &Settings::new(Path::new(""), &Services)
-                        .footprint(&experiment)
-                        .to_string(),
-                );
-            }
-            output.document(
-                &json!({ "what": what, "help": help, "meanings": entries, "name": experiment.name, "timeline": text }),
-            );
-            output.note(&format!("next: tally run {what}"));
-            Exit::Pass
-        }
-        Err(exit) => exit,
+    let (_, experiment) = load(path, &[], output)?;
+    Services.register_secrets(&experiment, Path::new(""));
+    let text = tally_config::explain(&experiment, &tally_runner::registry().format);
+    output.line(&text);
+    if experiment.service().is_some() {
+        output.line(
+            &Settings::new(Path::new(""), &Services)
+                .footprint(&experiment)
+                .to_string(),
+        );
     }
+    output.document(&json!({
+        "what": what, "help": help, "meanings": entries, "name": experiment.name, "timeline": text,
+    }));
+    output.note(&format!("next: tally run {what}"));
+    Ok(Exit::Pass)
 }
 
 /// A word of reports, as the glossary of the manual explains it.

@@ -3,8 +3,8 @@
 use clap::Args;
 use tally_checkers::Exported;
 use tally_consistency::jepsen::{self, Format};
-use tally_history::{HistoryError, RunReader};
-use tally_output::{Exit, Output};
+use tally_history::RunReader;
+use tally_output::{CommandError, Exit, Output};
 
 use crate::global::Global;
 
@@ -23,42 +23,24 @@ pub(crate) struct Export {
 }
 
 /// Prints EDN, or JSON with `--json`.
-pub(crate) fn run(args: &Export, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(args: &Export, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     let format = if output.is_json() {
         Format::Json
     } else {
         Format::Edn
     };
-    match export(args, global, output, format) {
-        Ok(text) => {
-            output.raw(&String::from_utf8_lossy(&text));
-            Exit::Pass
-        }
-        Err((exit, message)) => {
-            output.error(&message, None);
-            exit
-        }
-    }
-}
 
-fn export(
-    args: &Export,
-    global: &Global,
-    output: &Output,
-    format: Format,
-) -> Result<Vec<u8>, (Exit, String)> {
-    let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
-    let run =
-        RunReader::open(&global.runs_dir, &args.run).map_err(|error| (Exit::BadInput, error.to_string()))?;
-    let refusal = |why: &str| (Exit::BadInput, format!("{} {why}", run.id()));
+    let run = RunReader::open(&global.runs_dir, &args.run).map_err(CommandError::bad_input)?;
+    let refusal = |why: &str| CommandError::bad_input(format!("{} {why}", run.id()));
 
-    let trials = run.trials().map_err(unreadable)?;
+    let trials = run.trials().map_err(CommandError::environment)?;
     let trial = trials
         .iter()
         .find(|trial| args.trial.is_none_or(|number| trial.number() == number));
     let trial = trial.ok_or_else(|| refusal(&format!("has no such trial; it has {}", trials.len())))?;
 
-    let histories = tally_checkers::exports(trial, &tally_runner::registry().history).map_err(unreadable)?;
+    let histories = tally_checkers::exports(trial, &tally_runner::registry().history)
+        .map_err(CommandError::environment)?;
     let mut matching = histories
         .iter()
         .filter(|exported| args.load.as_ref().is_none_or(|load| *load == exported.load));
@@ -79,10 +61,9 @@ fn export(
         let why = doubt
             .as_ref()
             .map_or(String::new(), |doubt| format!(": {}", doubt.cause));
-        return Err((
-            Exit::Inconclusive,
-            format!("the load `{load}` has no operations to export{why}"),
-        ));
+        return Err(CommandError::inconclusive(format!(
+            "the load `{load}` has no operations to export{why}"
+        )));
     }
     if let Some(doubt) = doubt {
         output.note(&format!(
@@ -93,7 +74,7 @@ fn export(
 
     // Jepsen records faults as operations of a process called the nemesis, such as `start-kill` and `stop-kill`.
     let mut nemesis = Vec::new();
-    let faults = trial.faults().map_err(unreadable)?.0;
+    let faults = trial.faults().map_err(CommandError::environment)?.0;
     for fault in faults {
         for (verb, effect) in [("start", fault.effective), ("stop", fault.healed)] {
             nemesis.extend(effect.map(|effect| (effect.at as i64, format!("{verb}-{}", fault.kind))));
@@ -101,7 +82,7 @@ fn export(
     }
 
     let mut text = Vec::new();
-    jepsen::write(history, &nemesis, doubt.clone(), format, &mut text)
-        .map_err(|error| (Exit::Environment, error.to_string()))?;
-    Ok(text)
+    jepsen::write(history, &nemesis, doubt.clone(), format, &mut text).map_err(CommandError::environment)?;
+    output.raw(&String::from_utf8_lossy(&text));
+    Ok(Exit::Pass)
 }

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use tally_config::{Experiment, MAX_OPEN_SERVICE, Scenario, Service, TOO_FEW_REQUESTS, amount_keys};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::capacity::{Attempt, RateSearch};
 use tally_runner::comparison::publish;
-use tally_runner::run::{Settings, seed, set_flags};
+use tally_runner::run::{Settings, no_place_for_runs, seed, set_flags};
 use tally_workloads::{Pattern, Rate};
 use toml::{Table, Value};
 
@@ -135,7 +135,7 @@ pub(crate) fn run(
     overrides: &[(String, String)],
     settings: &Settings,
     output: &Output,
-) -> Exit {
+) -> Result<Exit, CommandError> {
     let phases = original.phases;
     let output = &output.with_one_clock();
 
@@ -144,19 +144,17 @@ pub(crate) fn run(
         .filter(|service| service.loads.iter().all(|spec| spec.model.is_none()));
     let scalable = service.and_then(|service| ScalableExperiment::new(source, original, service));
     let (Some(service), Some(scalable)) = (service, scalable) else {
-        output.error(
+        return Err(CommandError::refusal(
             "--find-rate needs loads of requests or steps on your own service",
-            Some("it cannot scale a model or the platform"),
-        );
-        return Exit::BadInput;
+            "it cannot scale a model or the platform",
+        ));
     };
 
     if phases.measure < MIN_RUN_DURATION {
-        output.error(
+        return Err(CommandError::refusal(
             "--find-rate cannot tell from less than 2 s whether a backlog builds up",
-            Some("use --for 10s, or in a file `phases.measure`"),
-        );
-        return Exit::BadInput;
+            "use --for 10s, or in a file `phases.measure`",
+        ));
     }
 
     let overrides: Vec<_> = overrides
@@ -173,8 +171,7 @@ pub(crate) fn run(
     let at_rate = |attempt: Attempt| {
         let (source, rate) = (scalable.source(attempt), attempt.rate);
         let mut experiment = parse(&source).map_err(|problems| {
-            output.diagnostics(&format!("the experiment at {rate}/s"), &source, &problems);
-            Exit::BadInput
+            CommandError::invalid(&format!("the experiment at {rate}/s"), &source, problems)
         })?;
         // These fields do not come from the text of the experiment, so parsing it again does not restore them.
         if let Some(scaled_service) = experiment.service_mut() {
@@ -211,13 +208,8 @@ pub(crate) fn run(
     // This is a binary search, which counts the rates that are too low.
     let lowest_rate = (1..highest_rate).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
 
-    let directory = match tally_history::comparison_directory(&settings.runs_dir, &original.name) {
-        Ok(directory) => directory,
-        Err(error) => {
-            output.error(&error.to_string(), Some("choose another place with --runs-dir"));
-            return Exit::Environment;
-        }
-    };
+    let directory =
+        tally_history::comparison_directory(&settings.runs_dir, &original.name).map_err(no_place_for_runs)?;
 
     let search = RateSearch {
         start: (scalable.total_rate().ceil() as u64).clamp(lowest_rate, highest_rate),
@@ -234,7 +226,7 @@ pub(crate) fn run(
     let (exit, capacity) = search.run(at_rate, output);
     if capacity.runs.is_empty() {
         let _kept_if_not_empty = std::fs::remove_dir(&directory);
-        return exit;
+        return Ok(exit);
     }
 
     let exit = exit.worse(publish(
@@ -248,5 +240,5 @@ pub(crate) fn run(
     output.document(
         &serde_json::json!({ "exit_code": exit.code(), "directory": directory, "capacity": capacity }),
     );
-    exit
+    Ok(exit)
 }

@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::json;
 use tally_scaling::hpa::cases::{CaseError, Evaluated, evaluate};
 
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_tables::TableError;
 
 /// The flags of `tally hpa-cases`.
@@ -24,12 +24,17 @@ const MAX_ROWS: usize = 200_000;
 
 /// Evaluates every row with the model of the HorizontalPodAutoscaler and prints where the results differ.
 pub(crate) fn run(args: &HpaCases, output: &Output) -> Exit {
-    let text = match read(&args.file).map_err(|problem| problem.to_string()) {
+    let text = match read(&args.file) {
         Ok(text) => text,
-        Err(problem) => {
-            output.error(&problem, Some("give a JSON array of rows, as in hpa_cases.json"));
-            output.document(&json!({ "problems": [{ "row": "file", "field": "", "message": problem }] }));
-            return Exit::BadInput;
+        Err(error) => {
+            let document =
+                json!({ "problems": [{ "row": "file", "field": "", "message": error.to_string() }] });
+            let exit = output.report(CommandError::refusal(
+                error,
+                "give a JSON array of rows, as in hpa_cases.json",
+            ));
+            output.document(&document);
+            return exit;
         }
     };
     match evaluate(&text) {
@@ -84,14 +89,15 @@ fn print_differences(rows: &[Evaluated], output: &Output) -> Exit {
 }
 
 fn report_invalid_cases(file: &Path, problems: &[CaseError], output: &Output) -> Exit {
-    for problem in problems {
-        output.error(&problem.to_string(), None);
-    }
-    output.note(&format!(
+    let errors = problems
+        .iter()
+        .map(|problem| CommandError::bad_input(problem.to_string()));
+    let note = format!(
         "{} problem(s) in {}. No row was evaluated.",
         problems.len(),
         file.display()
-    ));
+    );
+    let exit = output.report(CommandError::Several(errors.collect()).with_note(note));
     output.document(&json!({ "problems": problems }));
-    Exit::BadInput
+    exit
 }

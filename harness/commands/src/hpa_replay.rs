@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader, WorkloadLine};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_reports::grid;
 use tally_runner::hpa_settings::{Alternatives, Settings, WhatIf, try_settings};
 
@@ -40,70 +40,57 @@ fn parse_sync_period(text: &str) -> Result<u64, &'static str> {
 
 /// Replays the autoscalers that a plug-in recorded in a trial; none if there were none. The `bool` is true if the user
 /// asked to try other settings.
-pub type ReplayTrial = fn(&RunReader, &TrialReader, bool, &Output) -> Result<Option<Value>, String>;
+pub type ReplayTrial = fn(&RunReader, &TrialReader, bool, &Output) -> Result<Option<Value>, CommandError>;
 
 /// Prints every reconcile of every live autoscaler. A difference from the model is a finding about the model, not a failure of
 /// the run, so it does not change the exit code.
-pub fn run(args: &HpaReplay, plugin_replay: ReplayTrial, global: &Global, output: &Output) -> Exit {
-    let alternatives = match args
-        .manifest
+///
+/// # Errors
+/// If a manifest or a run cannot be used.
+pub fn run(
+    args: &HpaReplay,
+    plugin_replay: ReplayTrial,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, CommandError> {
+    let manifests = args.manifest.iter().map(|file| read_manifest(file));
+    let policies = args
+        .policy
         .iter()
-        .map(|file| read_manifest(file))
-        .collect::<Result<Vec<_>, _>>()
-    {
-        Ok(settings) => Alternatives {
-            settings,
-            sync_period: args.sync_period,
-            policies: args
-                .policy
-                .iter()
-                .filter_map(|name| tally_scaling::Scaler::from_name(name))
-                .collect(),
-        },
-        Err((problem, help)) => {
-            output.error(&problem, Some(&help));
-            return Exit::BadInput;
-        }
+        .filter_map(|name| tally_scaling::Scaler::from_name(name));
+    let alternatives = Alternatives {
+        settings: manifests.collect::<Result<_, _>>()?,
+        sync_period: args.sync_period,
+        policies: policies.collect(),
     };
-    let mut runs = Vec::new();
-    for wanted in &args.runs {
-        let replayed = RunReader::open(&global.runs_dir, wanted)
-            .map_err(|error| error.to_string())
-            .and_then(|run| replay_run(&run, &alternatives, plugin_replay, output));
-        match replayed {
-            Ok(entries) => runs.push(entries),
-            Err(problem) => {
-                let help = "name a run of a workload, or of an arm with a live autoscaler on a recorded metric (hpa-queue), by path or id";
-                output.error(&problem, Some(help));
-                return Exit::BadInput;
-            }
-        }
-    }
+    let help = "name a run of a workload, or of an arm with a live autoscaler on a recorded metric (hpa-queue), by path or id";
+    let replay = |wanted: &String| replay_run(wanted, &alternatives, plugin_replay, global, output);
+    let runs = args.runs.iter().map(replay).collect::<Result<Vec<_>, _>>();
+    let runs = runs.map_err(|error| error.with_help(help))?;
     output.document(&json!({ "runs": runs }));
-    Exit::Pass
+    Ok(Exit::Pass)
 }
 
-/// Reads a manifest; the error has the problem and its remedy.
-fn read_manifest(file: &std::path::Path) -> Result<Settings, (String, String)> {
+fn read_manifest(file: &std::path::Path) -> Result<Settings, CommandError> {
     let name = file.display().to_string();
-    let text = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
-        let help = "name the manifest of a HorizontalPodAutoscaler";
-        (problem.to_string(), help.to_owned())
-    })?;
+    let text = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64)
+        .map_err(|error| CommandError::refusal(error, "name the manifest of a HorizontalPodAutoscaler"))?;
     let spec = tally_kubernetes_target::autoscaler_spec(&text)
-        .map_err(|(what, help)| (format!("{name}: {what}"), help))?;
+        .map_err(|(what, help)| CommandError::refusal(what, help).context(&name))?;
     Ok(Settings { name, spec })
 }
 
 fn replay_run(
-    run: &RunReader,
+    wanted: &str,
     alternatives: &Alternatives,
     plugin_replay: ReplayTrial,
+    global: &Global,
     output: &Output,
-) -> Result<Value, String> {
+) -> Result<Value, CommandError> {
+    let run = &RunReader::open(&global.runs_dir, wanted).map_err(CommandError::bad_input)?;
     let mut trials = Vec::new();
-    for trial in run.trials().map_err(|error| error.to_string())? {
-        let workload_records = trial.workload().map_err(|error| error.to_string())?.0;
+    for trial in run.trials().map_err(CommandError::bad_input)? {
+        let workload_records = trial.workload().map_err(CommandError::bad_input)?.0;
         // A trial without a Kubernetes workload may still have autoscalers that a plug-in recorded.
         let entries = if workload_records.is_empty() {
             plugin_replay(run, &trial, *alternatives != Alternatives::default(), output)?
@@ -119,7 +106,10 @@ fn replay_run(
         trials.extend(entries);
     }
     if trials.is_empty() {
-        return Err(format!("{} has no record of a live autoscaler", run.id()));
+        return Err(CommandError::bad_input(format!(
+            "{} has no record of a live autoscaler",
+            run.id()
+        )));
     }
     Ok(json!({ "run": run.id(), "trials": trials }))
 }
@@ -131,9 +121,10 @@ fn replay_workload(
     workload_records: &[WorkloadLine],
     alternatives: &Alternatives,
     output: &Output,
-) -> Result<Value, String> {
-    let what_if = try_settings(workload_records, alternatives)
-        .map_err(|problem| format!("{} trial {}: {problem}", run.id(), trial.number()))?;
+) -> Result<Value, CommandError> {
+    let what_if = try_settings(workload_records, alternatives).map_err(|error| {
+        CommandError::bad_input(error).context(format!("{} trial {}", run.id(), trial.number()))
+    })?;
     output.line(&format!(
         "{} trial {}: {} on Kubernetes {}: the model matches {} of {} HPA decisions",
         run.id(),

@@ -33,7 +33,7 @@ use serde_json::json;
 use tally_config::parse_duration;
 use tally_config::{Experiment, Feature, Service, TargetKind};
 use tally_core::Capability;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 
 use self::allowed::{Allowed, DISK_FAIL, POWER_LOSS, STORAGE_KINDS};
 use self::backoff::Backoff;
@@ -74,11 +74,7 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
     parse_duration(text).ok_or("write a duration such as 90s or 10m")
 }
 
-pub(crate) fn run(args: &Hunt, global: &Global, output: &Output) -> Exit {
-    hunt(args, global, output).unwrap_or_else(|exit| exit)
-}
-
-fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
+pub(crate) fn run(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     let seed = args.seed.map(|seed| ("seed".to_owned(), seed.to_string()));
     let (text, experiment) = load(&args.file, seed.as_slice(), output)?;
     tally_load::register_secrets(&experiment, &global.runs_dir);
@@ -90,18 +86,13 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
             .service()
             .map_or("Tally's own platform", |service| service.kind().noun);
         let keys = TargetKind::keys_where(|kind| kind.has(Feature::Hunt));
-        output.error(
-            &format!("`tally hunt` does not support {noun}"),
-            Some(&format!(
-                "it needs {keys} in [target]; `tally sim` searches the platform"
-            )),
-        );
-        return Err(Exit::BadInput);
+        return Err(CommandError::refusal(
+            format!("`tally hunt` does not support {noun}"),
+            format!("it needs {keys} in [target]; `tally sim` searches the platform"),
+        ));
     };
-    let original = Case::of(&text, &experiment).map_err(|error| {
-        output.error(&format!("{}: {error}", args.file.display()), None);
-        Exit::BadInput
-    })?;
+    let original = Case::of(&text, &experiment)
+        .map_err(|error| CommandError::bad_input(error).context(args.file.display()))?;
     if experiment
         .expectations
         .iter()
@@ -146,11 +137,11 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
 
     let exit = match found {
         Ok(Some((case, finding))) => {
-            return shrink_and_print(args, &case, &finding, runner, &coverage, output);
+            return Ok(shrink_and_print(args, &case, &finding, runner, &coverage, output));
         }
         Ok(None) if why_inconclusive(&coverage, &runner).is_none() => Exit::Pass,
         Ok(None) => Exit::Inconclusive,
-        Err(exit) if coverage.runs == 0 => return Err(exit),
+        Err(exit) if coverage.runs == 0 => return Err(CommandError::Reported(exit)),
         Err(exit) => exit,
     };
     let conclusion = why_inconclusive(&coverage, &runner).map_or_else(
@@ -262,17 +253,16 @@ fn shrink_and_print(
     mut runner: Runner<'_>,
     coverage: &Coverage,
     output: &Output,
-) -> Result<Exit, Exit> {
+) -> Exit {
     // Saved at once, so that an interruption loses nothing.
     let file = create_shrunk_file(&args.file);
     let backoff = runner.backoff.for_new_pods();
-    let save = |case: &Case, remark: &str| {
+    let save = |case: &Case, remark: &str| -> Result<&PathBuf, Cause> {
         let file = file.as_ref().map_err(ToString::to_string)?;
-        let text = backoff.with_restart_waits(case).text().map_err(|(why, _)| why)?;
+        let text = backoff.with_restart_waits(case).text()?;
         let text = format!("# Found by `tally hunt`. {remark}\n{}", without_secrets(&text));
-        tally_secrets::gate::write_file(file, tally_secrets::gate::Content::Text, text)
-            .map(|()| file)
-            .map_err(|error| error.to_string())
+        tally_secrets::gate::write_file(file, tally_secrets::gate::Content::Text, text)?;
+        Ok(file)
     };
     let _reported_below = save(found, "Not shrunk.");
     let started = Instant::now();
@@ -330,13 +320,14 @@ fn shrink_and_print(
         output.line(&format!("first:  {}", report_location(&first.directory)));
     }
     output.line(&format!("report: {}", report_location(&latest.directory)));
-    let saved = save(&case, &remark);
-    match &saved {
-        Ok(file) => output.line(&format!("repeat: tally run {}", file.display())),
-        Err(error) => output.error(
-            &format!("cannot write a file beside {}: {error}", args.file.display()),
-            Some("repro.sh, in the folder of that run, repeats it"),
-        ),
+    let saved = save(&case, &remark).map_err(|cause| {
+        let error = CommandError::environment(cause)
+            .context(format!("cannot write a file beside {}", args.file.display()));
+        // The finding decides the exit code.
+        output.report(error.with_help("repro.sh, in the folder of that run, repeats it"))
+    });
+    if let Ok(file) = saved {
+        output.line(&format!("repeat: tally run {}", file.display()));
     }
     output.document(&json!({
         "exit_code": exit.code(),
@@ -348,7 +339,7 @@ fn shrink_and_print(
             "reproduced": reproduced, "runs": runs, "explanation": latest.explanation,
         },
     }));
-    Ok(exit)
+    exit
 }
 
 /// The page of the run in `directory`, or how to get one that could not be written.

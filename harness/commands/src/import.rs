@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, TracePart, read_trace};
 
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_secrets::gate::{self, Content};
 
 /// The flags of `tally import`.
@@ -93,26 +93,21 @@ const BUCKET_SECONDS: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
 const ALL_AS_ONE: &str = "*";
 
 /// Prints or writes the experiment. `given` shows which of `args` are on the command line, and which are defaults.
-pub(crate) fn run(args: &Import, given: &ArgMatches, output: &Output) -> Exit {
-    match requests::import(args, given, output) {
-        Some(exit) => exit,
-        None => import_trace(args, output),
-    }
+pub(crate) fn run(args: &Import, given: &ArgMatches, output: &Output) -> Result<Exit, CommandError> {
+    requests::import(args, given, output).unwrap_or_else(|| import_trace(args, output))
 }
 
-fn import_trace(args: &Import, output: &Output) -> Exit {
+fn import_trace(args: &Import, output: &Output) -> Result<Exit, CommandError> {
     match experiment_from_trace(args) {
-        Ok(text) => print(args, &text, Map::new(), output),
+        Ok(text) => print(args, &text, Map::new(), output).map(|()| Exit::Pass),
         Err(problems) => {
-            let problems: Vec<String> = problems.iter().map(TableError::to_string).collect();
-            for problem in &problems {
-                output.error(problem, None);
-            }
-            output.note(
-                "the file is no description, HAR file or curl commands, so it was read as a trace of Azure Functions",
-            );
-            output.document(&json!({ "problems": problems }));
-            Exit::BadInput
+            let document =
+                json!({ "problems": problems.iter().map(TableError::to_string).collect::<Vec<_>>() });
+            let errors = CommandError::Several(problems.into_iter().map(CommandError::bad_input).collect());
+            let note = "the file is no description, HAR file or curl commands, so it was read as a trace of Azure Functions";
+            let exit = output.report(errors.with_note(note));
+            output.document(&document);
+            Ok(exit)
         }
     }
 }
@@ -190,27 +185,28 @@ fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
         .in_file(Some(&args.file.display().to_string()))
 }
 
+/// A refusal of the helpers that `tally load` shares, in the form of an import's other problems.
+fn as_table_error(error: CommandError) -> TableError {
+    TableError::new(error.to_string(), error.help().unwrap_or_default())
+}
+
 /// Prints or writes the experiment. `details` are further fields for `--json`.
-fn print(args: &Import, text: &str, mut details: Map<String, Value>, output: &Output) -> Exit {
-    match &args.out {
-        None => {
-            output.line(text.trim_end());
-            details.insert("experiment".to_owned(), json!(text));
-            output.document(&details);
-            Exit::Pass
-        }
-        Some(file) if overwrite::check_experiment(file, text, output).is_err() => Exit::BadInput,
-        Some(file) => match gate::write_file(file, Content::Text, overwrite::sealed(text)) {
-            Ok(()) => {
-                output.line(&format!("wrote {}", file.display()));
-                details.insert("written".to_owned(), json!([file]));
-                output.document(&details);
-                Exit::Pass
-            }
-            Err(error) => {
-                output.error(&format!("{} cannot be written: {error}", file.display()), None);
-                Exit::Environment
-            }
-        },
+fn print(
+    args: &Import,
+    text: &str,
+    mut details: Map<String, Value>,
+    output: &Output,
+) -> Result<(), CommandError> {
+    if let Some(file) = &args.out {
+        overwrite::check_experiment(file, text)?;
+        gate::write_file(file, Content::Text, overwrite::sealed(text))
+            .map_err(|error| CommandError::unwritable(file, error))?;
+        output.line(&format!("wrote {}", file.display()));
+        details.insert("written".to_owned(), json!([file]));
+    } else {
+        output.line(text.trim_end());
+        details.insert("experiment".to_owned(), json!(text));
     }
+    output.document(&details);
+    Ok(())
 }

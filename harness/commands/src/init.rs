@@ -9,7 +9,7 @@ use serde_json::json;
 use tally_workloads::CATALOG;
 
 use crate::source;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_secrets::gate::{self, Content};
 
 /// The flags of `tally init`.
@@ -86,22 +86,16 @@ enum Role {
 }
 
 /// Writes the experiments and what they need. `--force` replaces only an experiment that the user has named or `init` has written.
-pub(crate) fn run(args: &Init, output: &Output) -> Exit {
+pub(crate) fn run(args: &Init, output: &Output) -> Result<Exit, CommandError> {
     if args.list {
-        return list(output);
+        return Ok(list(output));
     }
     let compose_file = args.from.as_ref().map(Path::new).filter(|file| is_yaml(file));
     let from_compose = compose_file.map(|file| compose::experiment(file, &args.place, output));
+    let from_compose = from_compose.transpose()?;
     let chosen = match &from_compose {
-        Some(Ok(text)) => Some(vec![("compose", text.as_str())]),
-        Some(Err((what, help))) => {
-            output.error(what, Some(help));
-            None
-        }
-        None => choose_templates(args, output),
-    };
-    let Some(chosen) = chosen else {
-        return Exit::BadInput;
+        Some(text) => vec![("compose", text.as_str())],
+        None => choose_templates(args)?,
     };
     let role = if args.from.is_some() || args.template.is_some() {
         Role::Requested
@@ -175,22 +169,24 @@ fn list(output: &Output) -> Exit {
 }
 
 /// The texts to write: an experiment of the catalog, one template, or all of them.
-fn choose_templates(args: &Init, output: &Output) -> Option<Vec<NamedText>> {
+fn choose_templates(args: &Init) -> Result<Vec<NamedText>, CommandError> {
     let (wanted, what, texts) = match (&args.from, &args.template) {
         (Some(from), _) => (from, "experiment in the catalog called", catalog()),
         (None, Some(template)) => (template, "template", templates()),
-        (None, None) => return Some(tally_runner::registry().format.templates()),
+        (None, None) => return Ok(tally_runner::registry().format.templates()),
     };
-    let found = texts.iter().find(|(name, _)| name == wanted);
-    if found.is_none() {
-        let names: Vec<&str> = texts.iter().map(|(name, _)| *name).collect();
-        let suggestion = tally_config::did_you_mean(wanted, names.iter().copied());
-        let suggestion =
-            suggestion.map_or_else(String::new, |suggestion| format!("did you mean `{suggestion}`? "));
-        let help = format!("{suggestion}there are {}", names.join(", "));
-        output.error(&format!("there is no {what} `{wanted}`"), Some(&help));
+    if let Some(found) = texts.iter().find(|(name, _)| name == wanted) {
+        return Ok(vec![*found]);
     }
-    found.map(|found| vec![*found])
+    let names: Vec<&str> = texts.iter().map(|(name, _)| *name).collect();
+    let suggestion = tally_config::did_you_mean(wanted, names.iter().copied());
+    let suggestion =
+        suggestion.map_or_else(String::new, |suggestion| format!("did you mean `{suggestion}`? "));
+    let help = format!("{suggestion}there are {}", names.join(", "));
+    Err(CommandError::refusal(
+        format!("there is no {what} `{wanted}`"),
+        help,
+    ))
 }
 
 impl NewFile {
@@ -218,7 +214,7 @@ fn schema_title(schema: &str) -> Option<String> {
     schema["title"].as_str().map(str::to_owned)
 }
 
-fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exit {
+fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Result<Exit, CommandError> {
     let (kept, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.is_taken_by_user(dir));
     let experiment_names = || {
         let experiments = files
@@ -231,11 +227,10 @@ fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exi
         .collect();
     if !existing.is_empty() && !force {
         let names = existing.join(", ");
-        output.error(
-            &format!("{names}: exists in {} already", dir.display()),
-            Some("name another directory, or use --force to overwrite"),
-        );
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("{names}: exists in {} already", dir.display()),
+            "name another directory, or use --force to overwrite",
+        ));
     }
     let write = || -> std::io::Result<()> {
         std::fs::create_dir_all(dir)?;
@@ -243,10 +238,7 @@ fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exi
             .iter()
             .try_for_each(|file| gate::write_file(&dir.join(&file.name), Content::Text, &file.text))
     };
-    if let Err(error) = write() {
-        output.error(&format!("{} cannot be written: {error}", dir.display()), None);
-        return Exit::Environment;
-    }
+    write().map_err(|error| CommandError::unwritable(dir, error))?;
     for file in &files {
         output.line(&format!("wrote {}", dir.join(&file.name).display()));
     }
@@ -258,5 +250,5 @@ fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exi
     if let Some(first) = experiment_names().next() {
         output.note(&format!("next: tally run {}", dir.join(first).display()));
     }
-    Exit::Pass
+    Ok(Exit::Pass)
 }

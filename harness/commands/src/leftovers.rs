@@ -2,13 +2,13 @@
 
 use serde_json::json;
 use tally_container_target::find_leftovers;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// Removes the processes and projects whose run has ended, and returns the projects' names. A dry run only names them.
 ///
 /// # Errors
-/// If one cannot be removed; that has been printed.
-pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>, Exit> {
+/// If one cannot be removed.
+pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>, CommandError> {
     for (id, command) in tally_programs::end_leftovers(is_dry_run) {
         let verb = if is_dry_run { "would end" } else { "ended" };
         output.line(&format!(
@@ -16,13 +16,10 @@ pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>
         ));
     }
 
-    let report_failure = |why: String| {
-        output.error(&why, Some("`docker compose ls --all` shows what is left"));
-        Exit::Cleanup
-    };
+    let help = "`docker compose ls --all` shows what is left";
     let mut removed = Vec::new();
     let mut failure = None;
-    for leftover in find_leftovers().map_err(report_failure)? {
+    for leftover in find_leftovers().map_err(|error| CommandError::cleanup(error).with_help(help))? {
         let project = &leftover.project;
         if !leftover.is_abandoned {
             output.note(&format!(
@@ -32,9 +29,9 @@ pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>
             continue;
         }
         if !is_dry_run && let Err(why) = leftover.remove() {
-            failure = Some(report_failure(format!(
-                "parts of the project {project} are left: {why}"
-            )));
+            let error =
+                CommandError::cleanup(why).context(format!("parts of the project {project} are left"));
+            failure = Some(CommandError::Reported(output.report(error.with_help(help))));
             continue;
         }
         let verb = if is_dry_run { "would remove" } else { "removed" };
@@ -47,15 +44,11 @@ pub fn remove_leftovers(is_dry_run: bool, output: &Output) -> Result<Vec<String>
 }
 
 /// `tally down` without the platform.
-pub(crate) fn down(output: &Output) -> Exit {
-    match remove_leftovers(false, output) {
-        Ok(projects) => {
-            if projects.is_empty() {
-                output.line("nothing to remove");
-            }
-            output.document(&json!({ "left_over_projects": projects }));
-            Exit::Pass
-        }
-        Err(exit) => exit,
+pub(crate) fn down(output: &Output) -> Result<Exit, CommandError> {
+    let projects = remove_leftovers(false, output)?;
+    if projects.is_empty() {
+        output.line("nothing to remove");
     }
+    output.document(&json!({ "left_over_projects": projects }));
+    Ok(Exit::Pass)
 }

@@ -1,7 +1,8 @@
 //! The commands of `tally`, each in one file with its flags. `cli.rs` lists them.
 //!
-//! A command reads its input, calls the crates below this one, prints through `Output` and returns an `Exit`. The
-//! platform adds its commands and flags as a `CommandPlugin`, so this crate does not depend on it.
+//! A command reads its input, calls the crates below this one, prints through `Output` and returns an `Exit`, or a
+//! `CommandError` that `main` prints. The platform adds its commands and flags as a `CommandPlugin`, so this crate does
+//! not depend on it.
 //!
 //! # Terms
 //!
@@ -23,8 +24,8 @@
 //! no effect. It makes the `Output` from the `Global` options, offers the command to the plug-in, and otherwise calls
 //! `run::run`.
 //!
-//! There `load` parses the file with its override. If the file has mistakes, they are printed and the result is
-//! `Exit::BadInput`. If not, `run::run_all` hands the experiment to `tally-runner`, with `Services` as the launcher
+//! There `load` parses the file with its override. If the file has mistakes, the result is `CommandError::Invalid`,
+//! which exits with 2. If not, `run::run_all` hands the experiment to `tally-runner`, with `Services` as the launcher
 //! that chooses its target, and prints the summary. With several files, the worst `Exit` becomes the exit code.
 
 mod check;

@@ -7,13 +7,13 @@ use tally_config::Url;
 use tally_request::{MAX_BODY, Request, Within, body_text, pieces, split_url};
 use toml::{Table, Value};
 
-use crate::experiment_file::{ProblemWithHelp, connect_to, file as render_file, save, table, text};
+use crate::experiment_file::{connect_to, file as render_file, save, table, text};
 use crate::global::Global;
 use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
 use crate::run::run_all;
 use crate::validate::fingerprint_files;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::run::Settings;
 
 /// The flags of `tally load`.
@@ -143,26 +143,13 @@ const DATA_HELP: &str =
     "unlike in curl, `--data` names a table of values; a body is `-d '...'` or `-d @FILE`";
 
 /// Runs the experiment, or writes it to a file.
-pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
-    if let Some(file) = &args.junit
-        && let Err(exit) = overwrite::check(file, Kind::Junit, output)
-    {
-        return exit;
+pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Result<Exit, CommandError> {
+    if let Some(file) = &args.junit {
+        overwrite::check(file, Kind::Junit)?;
     }
-    let text = match experiment(args) {
-        Ok(text) => text,
-        Err((problem, help)) => {
-            output.error(&problem, Some(&help));
-            return Exit::BadInput;
-        }
-    };
-    let mut experiment = match tally_config::parse(&text, &tally_runner::registry().format) {
-        Ok(experiment) => experiment,
-        Err(problems) => {
-            output.diagnostics("your flags, as an experiment", &text, &problems);
-            return Exit::BadInput;
-        }
-    };
+    let text = experiment(args)?;
+    let mut experiment = tally_config::parse(&text, &tally_runner::registry().format)
+        .map_err(|problems| CommandError::invalid("your flags, as an experiment", &text, problems))?;
     if args.data.is_some() && args.body.is_none() && !text.contains("row.") {
         output.note(&format!("nothing uses the table of `--data`: {DATA_HELP}"));
     }
@@ -173,15 +160,10 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     if let Some(service) = experiment.service_mut() {
         // Paths in flags are relative to the working directory.
         service.folder = PathBuf::new();
-        if let Err(exit) = fingerprint_files(service, output) {
-            return exit;
-        }
+        fingerprint_files(service)?;
     }
 
-    let metrics = match crate::metrics::serve(args.metrics, output) {
-        Ok(metrics) => metrics,
-        Err(exit) => return exit,
-    };
+    let metrics = crate::metrics::serve(args.metrics, output)?;
     let settings = Settings {
         keep_data: args.keep_data,
         metrics,
@@ -190,19 +172,20 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     if args.find_rate {
         return crate::find_rate::run(&text, &experiment, &[], &settings, output);
     }
-    run_all(
+    Ok(run_all(
         &[(text, experiment)],
         &settings,
         false,
         args.junit.as_deref(),
         output,
-    )
+    ))
 }
 
 /// The experiment file that the flags stand for.
-fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
+fn experiment(args: &Load) -> Result<String, CommandError> {
     let (host, path) = split_url(&args.url);
-    let url_error = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
+    let url_error =
+        |(problem, help)| CommandError::refusal(format!("`{}`: {problem}", args.url.escape_debug()), help);
     let url = Url::parse(&host).map_err(url_error)?;
 
     let checks = args.check.iter().enumerate().map(|(index, that)| {
@@ -259,7 +242,7 @@ fn program_table(args: &Load) -> Option<Value> {
     (!args.command.is_empty()).then(|| table([("name", text("service")), ("command", command)]))
 }
 
-fn target_table(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
+fn target_table(args: &Load, url: &Url) -> Result<Value, CommandError> {
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
@@ -318,7 +301,7 @@ fn has_scheme(args: &Load, names: [&str; 2]) -> bool {
     names.iter().any(|known| scheme.eq_ignore_ascii_case(known))
 }
 
-fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
+fn load_table(args: &Load, path: &str) -> Result<Value, CommandError> {
     let mut load = Table::new();
     let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     put("name", text("load"));
@@ -344,12 +327,12 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
         let looks_like_body = data.to_string_lossy().contains(['{', '[', '=', '@']);
         if !data.exists() && (args.save.is_none() || looks_like_body) {
             let shown: String = data.to_string_lossy().chars().take(200).collect();
-            return Err((
+            return Err(CommandError::refusal(
                 format!(
                     "{}: cannot be read: `--data` needs a file, and there is none of this name",
                     shown.escape_debug()
                 ),
-                DATA_HELP.to_owned(),
+                DATA_HELP,
             ));
         }
         load.insert("data".to_owned(), absolute_path(data)?);
@@ -358,11 +341,11 @@ fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
 }
 
 /// The steps of a load on a WebSocket.
-fn websocket_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, ProblemWithHelp> {
+fn websocket_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, CommandError> {
     if args.method.is_some() {
-        return Err((
-            "a WebSocket has no method".to_owned(),
-            "leave out `-X`".to_owned(),
+        return Err(CommandError::refusal(
+            "a WebSocket has no method",
+            "leave out `-X`",
         ));
     }
     let mut open = table([
@@ -390,15 +373,15 @@ fn websocket_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, 
 }
 
 /// The request of a load on HTTP or gRPC.
-fn request_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, ProblemWithHelp> {
+fn request_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, CommandError> {
     let mut load = Table::new();
     let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     let is_grpc_call = is_grpc_call(args);
     if is_grpc_call && let Some(method) = &args.method {
         let what = format!("a gRPC call is always a POST, not `{}`", method.escape_debug());
-        return Err((
+        return Err(CommandError::refusal(
             what,
-            "leave out `-X`: the method to call stands in the URL".to_owned(),
+            "leave out `-X`: the method to call stands in the URL",
         ));
     }
 
@@ -437,15 +420,18 @@ fn request_keys(args: &Load, path: &str, body: Option<Body>) -> Result<Table, Pr
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.
-pub(crate) fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, ProblemWithHelp> {
+pub(crate) fn headers<'a>(flags: impl IntoIterator<Item = &'a String>) -> Result<Table, CommandError> {
     let mut headers = Table::new();
     for flag in flags {
         let (name, value) = match (flag.split_once(':'), flag.trim_end().strip_suffix(';')) {
             (Some((name, value)), _) => (name.trim(), value.trim_ascii()),
             (None, Some(name)) => (name.trim(), ""),
             (None, None) => {
-                let help = "write `-H 'Accept: application/json'`".to_owned();
-                return Err((format!("`{}` is no header", flag.escape_debug()), help));
+                let help = "write `-H 'Accept: application/json'`";
+                return Err(CommandError::refusal(
+                    format!("`{}` is no header", flag.escape_debug()),
+                    help,
+                ));
             }
         };
         let is_default = Request::OPTIONAL_HEADERS
@@ -477,14 +463,13 @@ struct Body {
 }
 
 /// Reads `-d TEXT`, `-d @FILE` or `-d @-`.
-fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
+fn read_body(flag: &str) -> Result<Body, CommandError> {
     let file = flag.strip_prefix('@');
     let file = file.map(|file| Path::new(if file == "-" { "/dev/stdin" } else { file }));
     let bytes = match file {
         None => flag.into(),
         Some(file) => tally_tables::read_bytes(file, MAX_BODY).map_err(|problem| {
-            let help = "`-d @FILE` sends a file, `-d '...'` the text itself".to_owned();
-            (problem.to_string(), help)
+            CommandError::refusal(problem, "`-d @FILE` sends a file, `-d '...'` the text itself")
         })?,
     };
     // `None` for a binary file.
@@ -514,13 +499,13 @@ fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
 }
 
 /// The absolute path of a file, since the experiment is stored elsewhere.
-fn absolute_path(file: &Path) -> Result<Value, ProblemWithHelp> {
+fn absolute_path(file: &Path) -> Result<Value, CommandError> {
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
     match absolute.to_str() {
         Some(name) => Ok(text(name)),
-        None => Err((
+        None => Err(CommandError::refusal(
             format!("the name of {} is not UTF-8", file.display()),
-            "give it another name".into(),
+            "give it another name",
         )),
     }
 }
@@ -531,7 +516,7 @@ mod tests {
 
     use super::*;
 
-    fn written(words: &[&str]) -> Result<String, ProblemWithHelp> {
+    fn written(words: &[&str]) -> Result<String, CommandError> {
         let command = Load::augment_args(clap::Command::new("load"));
         let matches = command
             .try_get_matches_from(["load"].iter().chain(words))
@@ -543,8 +528,8 @@ mod tests {
     fn a_value_in_braces_is_not_json_and_a_body_is_no_table() {
         let text = written(&["http://127.0.0.1:1", "-d", "{{ id }}"]).unwrap();
         assert!(text.contains("text/plain"), "{text}");
-        let (_, help) = written(&["http://127.0.0.1:1", "--data", r#"{"a":1}"#]).unwrap_err();
-        assert!(help.contains("-d"), "{help}");
+        let error = written(&["http://127.0.0.1:1", "--data", r#"{"a":1}"#]).unwrap_err();
+        assert!(error.help().unwrap().contains("-d"), "{error:?}");
     }
 
     /// Flags become an experiment file with the same meaning, whatever quotes they contain.
@@ -633,8 +618,8 @@ mod tests {
             assert_eq!(service.loads[0].requests[0].line(), "GRPC shop.Orders/Create");
             assert!(!text.contains("Content-Type"), "{text}");
         }
-        let (entries, _) = written(&["grpc://127.0.0.1:50051/a.B/C", "-X", "PUT"]).unwrap_err();
-        assert!(entries.contains("PUT"), "{entries}");
+        let error = written(&["grpc://127.0.0.1:50051/a.B/C", "-X", "PUT"]).unwrap_err();
+        assert!(error.to_string().contains("PUT"), "{error}");
     }
 
     /// Flags that make no valid request are refused before anything is sent.

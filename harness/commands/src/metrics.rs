@@ -2,7 +2,7 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Output};
 use tally_runner::metrics::Exporter;
 
 /// A port alone is on loopback.
@@ -15,15 +15,13 @@ pub(crate) fn address(text: &str) -> Result<SocketAddr, &'static str> {
     }
 }
 
-/// Starts the server if the flag was given; a problem is printed.
-pub(crate) fn serve(address: Option<SocketAddr>, output: &Output) -> Result<Option<Exporter>, Exit> {
+/// Starts the server if the flag was given.
+pub(crate) fn serve(address: Option<SocketAddr>, output: &Output) -> Result<Option<Exporter>, CommandError> {
     let Some(address) = address else { return Ok(None) };
     let exporter = Exporter::listen(address).map_err(|error| {
-        output.error(
-            &format!("--metrics cannot listen on {address}: {error}"),
-            Some("choose another port"),
-        );
-        Exit::Environment
+        CommandError::environment(error)
+            .context(format!("--metrics cannot listen on {address}"))
+            .with_help("choose another port")
     })?;
 
     output.note(&format!("metrics: http://{}/metrics", exporter.address));

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use tally_output::{Exit, Output};
+use tally_output::CommandError;
 
 /// How much of a file is searched for its mark.
 const MARK_SEARCH_BYTES: u64 = 64 << 10;
@@ -51,66 +51,61 @@ impl Kind {
 /// Checks that `file` may be written as `kind`. Call it before the work whose result goes there.
 ///
 /// # Errors
-/// If another file is there; that has been printed.
-pub fn check(file: &Path, kind: Kind, output: &Output) -> Result<(), Exit> {
-    refuse_unless(file, || kind.is_marked_in(file), output)
+/// If another file is there.
+pub fn check(file: &Path, kind: Kind) -> Result<(), CommandError> {
+    refuse_unless(file, || kind.is_marked_in(file))
 }
 
 /// Like [`check`], for the documents of one report, which are written atomically.
 ///
 /// # Errors
-/// If other files or links are there; each has been printed.
-pub fn check_documents(
-    documents: impl IntoIterator<Item = (PathBuf, Kind)>,
-    output: &Output,
-) -> Result<(), Exit> {
+/// Each other file or link that is there.
+pub fn check_documents(documents: impl IntoIterator<Item = (PathBuf, Kind)>) -> Result<(), CommandError> {
     check_each(documents, |(file, kind)| {
-        refuse_link(&file, output)?;
-        check(&file, kind, output)
+        refuse_link(&file)?;
+        check(&file, kind)
     })
 }
 
 /// Like [`check_documents`], for a `page` and the files that Tally writes beside it, which have no mark of their own.
-pub(crate) fn check_with_page(page: &Path, others: &[&str], output: &Output) -> Result<(), Exit> {
-    check_documents([(page.to_owned(), Kind::Page)], output)?;
+pub(crate) fn check_with_page(page: &Path, others: &[&str]) -> Result<(), CommandError> {
+    check_documents([(page.to_owned(), Kind::Page)])?;
     // A page that exists has passed the check above, so the files beside it are Tally's too.
     let is_written_by_tally = || has_content(page);
     check_each(others, |name| {
         let file = page.with_file_name(name);
-        refuse_link(&file, output)?;
-        refuse_unless(&file, is_written_by_tally, output)
+        refuse_link(&file)?;
+        refuse_unless(&file, is_written_by_tally)
     })
 }
 
 /// Goes on after a refusal, so that the user learns of every file that is in the way.
 fn check_each<T>(
     files: impl IntoIterator<Item = T>,
-    check_one: impl FnMut(T) -> Result<(), Exit>,
-) -> Result<(), Exit> {
-    let results: Vec<_> = files.into_iter().map(check_one).collect();
-    results.into_iter().collect()
+    check_one: impl FnMut(T) -> Result<(), CommandError>,
+) -> Result<(), CommandError> {
+    CommandError::if_any(files.into_iter().map(check_one).filter_map(Result::err))
 }
 
 /// An atomic write renames a new file over the old name, so it would destroy a link instead of following it.
-fn refuse_link(file: &Path, output: &Output) -> Result<(), Exit> {
+fn refuse_link(file: &Path) -> Result<(), CommandError> {
     if !file.is_symlink() {
         return Ok(());
     }
-    output.error(
-        &format!("{} would be overwritten, and is a symbolic link", file.display()),
-        Some("choose another place, or remove the link"),
-    );
-    Err(Exit::BadInput)
+    Err(CommandError::refusal(
+        format!("{} would be overwritten, and is a symbolic link", file.display()),
+        "choose another place, or remove the link",
+    ))
 }
 
 /// Like [`check`], for an experiment. Users edit experiments, so the existing file must either equal `text` or still match
 /// the checksum that [`sealed`] appended.
-pub(crate) fn check_experiment(file: &Path, text: &str, output: &Output) -> Result<(), Exit> {
+pub(crate) fn check_experiment(file: &Path, text: &str) -> Result<(), CommandError> {
     let is_written_by_tally = || {
         let found = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64);
         found.is_ok_and(|found| found == text || is_sealed(&found))
     };
-    refuse_unless(file, is_written_by_tally, output)
+    refuse_unless(file, is_written_by_tally)
 }
 
 /// `text` with a last line by which [`check_experiment`] recognises it.
@@ -142,16 +137,15 @@ fn has_content(file: &Path) -> bool {
             .is_ok_and(|found| found.is_file() && found.len() > 0)
 }
 
-fn refuse_unless(file: &Path, is_written_by_tally: impl Fn() -> bool, output: &Output) -> Result<(), Exit> {
+fn refuse_unless(file: &Path, is_written_by_tally: impl Fn() -> bool) -> Result<(), CommandError> {
     if !has_content(file) || is_written_by_tally() {
         return Ok(());
     }
-    output.error(
-        &format!(
+    Err(CommandError::refusal(
+        format!(
             "{} would be overwritten, and is not what this command wrote there",
             file.display()
         ),
-        Some("choose another place, or remove the file"),
-    );
-    Err(Exit::BadInput)
+        "choose another place, or remove the file",
+    ))
 }

@@ -11,7 +11,7 @@ use tally_runner::registry;
 
 use crate::global::Global;
 use crate::overwrite::{self, Kind};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_secrets::gate::{self, Content};
 
 /// The flags of `tally report`.
@@ -50,53 +50,47 @@ enum Error {
     Write { path: PathBuf, source: std::io::Error },
 }
 
-impl Error {
-    /// Prints it, and returns its exit code.
-    fn report(&self, output: &Output) -> Exit {
-        let (exit, help) = match self {
-            Self::Read(HistoryError::Missing { .. } | HistoryError::Name { .. }) => (
-                Exit::BadInput,
-                Some("runs are named `latest`, `burst/latest`, or by their path"),
-            ),
-            Self::Read(_) | Self::Running(_) | Self::Render(_) => (Exit::BadInput, None),
-            Self::WriteToRun(_) => (Exit::Environment, Some("--out FILE writes the page elsewhere")),
-            Self::Write { .. } => (Exit::Environment, None),
-        };
-        output.error(&self.to_string(), help);
-        exit
+impl From<Error> for CommandError {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Read(HistoryError::Missing { .. } | HistoryError::Name { .. }) => {
+                Self::refusal(error, "runs are named `latest`, `burst/latest`, or by their path")
+            }
+            Error::Read(_) | Error::Running(_) | Error::Render(_) => Self::bad_input(error),
+            Error::WriteToRun(_) => {
+                Self::environment(error).with_help("--out FILE writes the page elsewhere")
+            }
+            Error::Write { .. } => Self::environment(error),
+        }
     }
 }
 
 /// Renders every run.
-pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     if args.html.is_some() && args.runs.len() != 1 {
-        output.error(
+        return Err(CommandError::refusal(
             "--out takes one run",
-            Some("leave it out; each page goes into its run"),
-        );
-        return Exit::BadInput;
+            "leave it out; each page goes into its run",
+        ));
     }
-    if let Some(file) = &args.html
-        && let Err(exit) = overwrite::check(file, Kind::Page, output)
-    {
-        return exit;
+    if let Some(file) = &args.html {
+        overwrite::check(file, Kind::Page)?;
     }
     if let Some(format) = args.format {
-        return print_in_format(args, format, global, output);
+        print_in_format(args, format, global, output)?;
+        return Ok(Exit::Pass);
     }
-    let mut pages = Vec::new();
-    for wanted in &args.runs {
-        match report_run(wanted, args, global, output) {
-            Ok(page) => pages.push(page),
-            Err(error) => return error.report(output),
-        }
-    }
+    let pages = args
+        .runs
+        .iter()
+        .map(|wanted| report_run(wanted, args, global, output));
+    let pages = pages.collect::<Result<Vec<_>, _>>()?;
     output.document(&json!({ "pages": pages }));
-    Exit::Pass
+    Ok(Exit::Pass)
 }
 
 /// Prints runs in another format, as one document.
-fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Output) -> Exit {
+fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Output) -> Result<(), Error> {
     let read = |wanted: &String| {
         let (run, mut report) = read_stored_run(wanted, global, output)?;
         if format.needs_histograms {
@@ -109,16 +103,11 @@ fn print_in_format(args: &Report, format: &Format, global: &Global, output: &Out
         })
     };
     let options = registry().report_options().color(output.is_colored());
-    let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, Error>>();
-    let printed = runs.and_then(|runs| Ok((format.render_runs)(&runs, options)?));
-    match printed {
-        Ok(text) => {
-            output.line(text.trim_end());
-            output.document(&json!({ "report": text }));
-            Exit::Pass
-        }
-        Err(error) => error.report(output),
-    }
+    let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, Error>>()?;
+    let text = (format.render_runs)(&runs, options)?;
+    output.line(text.trim_end());
+    output.document(&json!({ "report": text }));
+    Ok(())
 }
 
 /// Adds the distributions of times in each trial, which are read from its history.

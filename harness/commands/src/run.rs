@@ -18,8 +18,8 @@ use crate::overwrite::{self, Kind};
 use crate::summary::{Entry, print_table, write_junit};
 use crate::validate::{load, validate_files};
 use tally_agents::{AGENTS_MAX, Agents};
-use tally_output::{Exit, Output};
-use tally_runner::comparison::{Arm, ArmError, ComparisonPlan};
+use tally_output::{CommandError, Exit, Output};
+use tally_runner::comparison::{Arm, ComparisonPlan};
 use tally_runner::run::Launcher as _;
 use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
@@ -96,13 +96,11 @@ pub struct Run {
     pub(crate) junit: Option<PathBuf>,
 }
 
-/// A problem and its remedy.
-pub type Refusal = (String, String);
-
 /// What a plug-in decides in `tally run`, from the flags that it added.
 pub trait RunPlugin {
     /// Why an experiment cannot run with these flags. It is asked about every experiment, also those of a service.
-    fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal>;
+    fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output)
+    -> Vec<CommandError>;
 
     /// Builds the arms in `names` for the plug-in's experiment `own`. Unless `is_complete`, the unchanged experiment is an arm
     /// too. The returned boolean says whether the file's `[live]` table applies to all arms.
@@ -115,7 +113,7 @@ pub trait RunPlugin {
         is_complete: bool,
         own: &Experiment,
         output: &Output,
-    ) -> Result<(Vec<Arm>, bool), Vec<ArmError>>;
+    ) -> Result<(Vec<Arm>, bool), CommandError>;
 
     /// Further changes, as for `--set`, that these experiments need in order to describe where they will run.
     fn changes(
@@ -131,44 +129,48 @@ pub trait RunPlugin {
     /// Prepares what all trials share, and sets the launcher in `settings`.
     ///
     /// # Errors
-    /// The exit code; the problem has been printed.
-    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), Exit>;
+    /// Why that failed; then no trial runs.
+    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), CommandError>;
 
     /// Called after the last trial.
     fn finish(&self, output: &Output);
 }
 
 /// Runs every experiment, in order.
-pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: &Output) -> Exit {
-    if let Some(file) = &args.junit
-        && let Err(exit) = overwrite::check(file, Kind::Junit, output)
-    {
-        return exit;
+///
+/// # Errors
+/// Why none was run.
+pub fn run(
+    args: &Run,
+    plugin: Option<&dyn RunPlugin>,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, CommandError> {
+    if let Some(file) = &args.junit {
+        overwrite::check(file, Kind::Junit)?;
     }
-    let Some(mut overrides) = overrides(args, output) else {
-        return Exit::BadInput;
-    };
+    let mut overrides = overrides(args)?;
     let agents = (args.agents.is_some() || args.in_cluster).then(|| Agents {
         count: args.agents.unwrap_or(1),
         in_cluster: args.in_cluster,
     });
     let (experiments, comparisons) = match read_experiments(args, &mut overrides, agents, plugin, output) {
         Ok(read) => read,
-        Err(exit) => {
+        Err(error) => {
             // Otherwise the file of an earlier run could be taken for this one's result.
             let refused = |file: &PathBuf| Entry::refused(&file.display().to_string());
             let entries: Vec<Entry> = args.files.iter().map(refused).collect();
-            return match &args.junit {
-                Some(file) => exit.worse(write_junit(file, &entries, output)),
-                None => exit,
-            };
+            let unwritten = args
+                .junit
+                .as_ref()
+                .and_then(|file| write_junit(file, &entries).err());
+            return Err(CommandError::Several(
+                [error].into_iter().chain(unwritten).collect(),
+            ));
         }
     };
 
-    let metrics = match crate::metrics::serve(args.metrics, output) {
-        Ok(metrics) => metrics,
-        Err(exit) => return exit,
-    };
+    let metrics = crate::metrics::serve(args.metrics, output)?;
     let mut settings = Settings {
         keep_data: args.keep_data,
         metrics,
@@ -178,11 +180,11 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
     };
     if args.dry_run {
         settings.plugin_launcher = plugin.map(RunPlugin::preview);
-        return if comparisons.is_empty() {
+        return Ok(if comparisons.is_empty() {
             print_dry_run(&experiments, &settings, output)
         } else {
             against::print_dry_run(&comparisons, &settings, output)
-        };
+        });
     }
     // Some modes run only a part of an experiment, and store all of it.
     if args.once || args.find_rate {
@@ -197,10 +199,8 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         }
         _ => {}
     }
-    if let Some(plugin) = plugin
-        && let Err(exit) = plugin.prepare(&mut settings, output)
-    {
-        return exit;
+    if let Some(plugin) = plugin {
+        plugin.prepare(&mut settings, output)?;
     }
     let exit = if comparisons.is_empty() {
         run_all(
@@ -216,7 +216,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
     if let Some(plugin) = plugin {
         plugin.finish(output);
     }
-    exit
+    Ok(exit)
 }
 
 /// Prints what each experiment would do and touch.
@@ -243,25 +243,25 @@ fn read_experiments(
     agents: Option<Agents>,
     plugin: Option<&dyn RunPlugin>,
     output: &Output,
-) -> Result<(Vec<(String, Experiment)>, Vec<ComparisonPlan>), Exit> {
+) -> Result<(Vec<(String, Experiment)>, Vec<ComparisonPlan>), CommandError> {
     let mut experiments = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
         // A run checks its input files when it starts, so a single experiment needs no check in advance.
         let loaded = load(file, overrides, output).and_then(|loaded| {
             if args.dry_run || args.files.len() > 1 {
-                validate_files(file, loaded, output)
+                validate_files(file, loaded)
             } else {
                 Ok(loaded)
             }
         });
         match loaded {
             Ok(loaded) => experiments.push(loaded),
-            Err(failure) => exit = exit.worse(failure),
+            Err(error) => exit = exit.worse(output.report(error)),
         }
     }
 
-    let mut refusals: Vec<Refusal> = Vec::new();
+    let mut refusals = Vec::new();
     if let Some(agents) = agents {
         refusals.extend(refuse_agents(agents, &experiments));
     }
@@ -270,18 +270,18 @@ fn read_experiments(
             refusals.extend(plugin.refusals(experiment, agents, output));
         }
     }
-    let is_comparison = wants_comparison(args, &experiments).unwrap_or_else(|(problem, help)| {
-        refusals.push((problem.to_owned(), help.to_owned()));
+    let is_comparison = wants_comparison(args, &experiments).unwrap_or_else(|refusal| {
+        refusals.push(refusal);
         false
     });
 
-    refusals.dedup();
-    for (problem, help) in &refusals {
-        output.error(problem, Some(help));
-        exit = exit.worse(Exit::BadInput);
+    // Several experiments may be refused for the same flag.
+    refusals.dedup_by(|one, other| one.to_string() == other.to_string() && one.help() == other.help());
+    for refusal in refusals {
+        exit = exit.worse(output.report(refusal));
     }
     if exit != Exit::Pass {
-        return Err(exit);
+        return Err(CommandError::Reported(exit));
     }
 
     let changes = plugin.map_or_else(Vec::new, |plugin| plugin.changes(&experiments, overrides, output));
@@ -311,26 +311,24 @@ pub fn states_key(text: &str, overrides: &[(String, String)], table: &str, key: 
 }
 
 /// Why these agents cannot send the load.
-fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option<Refusal> {
+fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option<CommandError> {
     if !(1..=AGENTS_MAX).contains(&agents.count) {
-        return Some((
+        return Some(CommandError::refusal(
             format!("--agents {}: there can be 1 to {AGENTS_MAX}", agents.count),
-            "a single agent sends tens of thousands of requests a second".to_owned(),
+            "a single agent sends tens of thousands of requests a second",
         ));
     }
     experiments
         .iter()
         .find_map(|(_, experiment)| tally_load::refuse_agents(experiment, agents))
+        .map(|(problem, help)| CommandError::refusal(problem, help))
 }
 
 /// Whether to compare arms, by a flag or because the files ask for it.
-fn wants_comparison(
-    args: &Run,
-    experiments: &[(String, Experiment)],
-) -> Result<bool, (&'static str, &'static str)> {
+fn wants_comparison(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, CommandError> {
     if args.once || args.find_rate {
         if args.files.len() > 1 {
-            return Err((
+            return Err(CommandError::refusal(
                 "--once and --find-rate take one experiment",
                 "run them one by one",
             ));
@@ -346,7 +344,7 @@ fn wants_comparison(
         .filter(|(_, experiment)| experiment.compare.is_some())
         .count();
     if files_with_arms == 0 && (!args.fail_if.is_empty() || args.max_trials.is_some()) {
-        return Err((
+        return Err(CommandError::refusal(
             "--fail-if and --max-trials need arms to compare",
             "name them with --against; a limit for one run is an [[expect]]",
         ));
@@ -355,7 +353,7 @@ fn wants_comparison(
         return Ok(false);
     }
     if files_with_arms < experiments.len() {
-        return Err((
+        return Err(CommandError::refusal(
             "some of these files have arms in [compare], and others have none",
             "run those with [compare] by themselves, or run none of their arms with --no-compare",
         ));
@@ -399,8 +397,10 @@ pub fn run_all(
     }
 
     print_table(&entries, output);
-    if let Some(file) = junit {
-        exit = exit.worse(write_junit(file, &entries, output));
+    if let Some(file) = junit
+        && let Err(error) = write_junit(file, &entries)
+    {
+        exit = exit.worse(output.report(error));
     }
 
     let documents: Vec<_> = entries
@@ -426,30 +426,29 @@ pub fn print_finished(finished: &tally_runner::run::Finished, output: &Output) {
     }
 }
 
-fn overrides(args: &Run, output: &Output) -> Option<Vec<(String, String)>> {
-    let mut overrides = parse_overrides(&args.set, output)?;
+fn overrides(args: &Run) -> Result<Vec<(String, String)>, CommandError> {
+    let mut overrides = parse_overrides(&args.set)?;
     overrides.extend(args.seed.map(|seed| ("seed".to_owned(), seed.to_string())));
     overrides.extend(
         args.trials
             .map(|trials| ("trials".to_owned(), trials.to_string())),
     );
-    Some(overrides)
+    Ok(overrides)
 }
 
-/// The keys and values of `--set`. Prints an error and returns none if a pair has no `=`.
-pub fn parse_overrides(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
-    let mut pairs = Vec::new();
-    for pair in set {
-        let Some((key, value)) = pair.split_once('=') else {
-            output.error(
-                &format!("--set {pair} has no `=`"),
-                Some("write --set platform.replicas=7"),
-            );
-            return None;
-        };
-        pairs.push((key.trim().to_owned(), value.trim().to_owned()));
-    }
-    Some(pairs)
+/// The keys and values of `--set`.
+///
+/// # Errors
+/// If a pair has no `=`.
+pub fn parse_overrides(set: &[String]) -> Result<Vec<(String, String)>, CommandError> {
+    let parse = |pair: &String| match pair.split_once('=') {
+        Some((key, value)) => Ok((key.trim().to_owned(), value.trim().to_owned())),
+        None => Err(CommandError::refusal(
+            format!("--set {pair} has no `=`"),
+            "write --set platform.replicas=7",
+        )),
+    };
+    set.iter().map(parse).collect()
 }
 
 /// Explains an experiment without its `[compare]`, which flags may have overridden.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_workloads::{CATALOG, catalog_entry};
 
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Output};
 
 /// The text of an experiment and its name in messages.
 #[derive(Debug)]
@@ -13,8 +13,8 @@ pub(super) struct Source {
     pub(super) text: String,
 }
 
-/// Reads `wanted`: a file if it exists, otherwise an experiment of the catalog. Prints problems.
-pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
+/// Reads `wanted`: a file if it exists, otherwise an experiment of the catalog.
+pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, CommandError> {
     let name = wanted.display().to_string();
     let entry = wanted.to_str().and_then(catalog_entry);
 
@@ -26,11 +26,8 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
                 ));
             }
 
-            let text =
-                tally_tables::read_text(wanted, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
-                    output.error(&problem.to_string(), None);
-                    Exit::BadInput
-                })?;
+            let text = tally_tables::read_text(wanted, tally_config::MAX_FILE_BYTES as u64)
+                .map_err(CommandError::bad_input)?;
             // Otherwise a multi-line body would depend on the system that saved the file.
             let text = text.replace("\r\n", "\n");
             Ok(Source { name, text })
@@ -41,18 +38,16 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
         }),
         (Ok(_), None) => {
             let help = "name the files in it, such as FOLDER/*.toml";
-            output.error(&format!("{name} is a folder"), Some(help));
-            Err(Exit::BadInput)
+            Err(CommandError::refusal(format!("{name} is a folder"), help))
         }
         (Err(error), None) => {
-            let problem = match error.kind() {
-                std::io::ErrorKind::NotFound => {
-                    format!("there is no file `{name}`, and no such experiment in the catalog")
-                }
-                _ => format!("{name} cannot be read: {error}"),
+            let error = match error.kind() {
+                std::io::ErrorKind::NotFound => CommandError::bad_input(format!(
+                    "there is no file `{name}`, and no such experiment in the catalog"
+                )),
+                _ => CommandError::bad_input(error).context(format!("{name} cannot be read")),
             };
-            output.error(&problem, Some(&suggest_name(wanted)));
-            Err(Exit::BadInput)
+            Err(error.with_help(suggest_name(wanted).as_str()))
         }
     }
 }

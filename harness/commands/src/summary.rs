@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_reports::{ClaimSubject, JunitFound, JunitSuite, RunReport, junit};
 
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::run::{Finished, worst};
 use tally_secrets::gate::{self, Content};
 
@@ -103,7 +103,7 @@ pub(super) fn print_table(entries: &[Entry], output: &Output) {
 }
 
 /// Writes the verdicts for CI systems.
-pub(super) fn write_junit(file: &Path, entries: &[Entry], output: &Output) -> Exit {
+pub(super) fn write_junit(file: &Path, entries: &[Entry]) -> Result<(), CommandError> {
     let suites: Vec<JunitSuite<'_>> = entries
         .iter()
         .map(|entry| JunitSuite {
@@ -118,23 +118,12 @@ pub(super) fn write_junit(file: &Path, entries: &[Entry], output: &Output) -> Ex
                 .map_or(JunitFound::Nothing, JunitFound::Run),
         })
         .collect();
-    write_suites(file, &suites, output)
+    write_suites(file, &suites)
 }
 
 /// Writes suites of any kind as JUnit XML.
-pub(super) fn write_suites(file: &Path, suites: &[JunitSuite<'_>], output: &Output) -> Exit {
-    let text = match junit(suites) {
-        Ok(text) => text,
-        Err(error) => {
-            output.error(&format!("the JUnit file was not made: {error}"), None);
-            return Exit::Bug;
-        }
-    };
-    match gate::write_file(file, Content::Markup, text) {
-        Ok(()) => Exit::Pass,
-        Err(error) => {
-            output.error(&format!("{} cannot be written: {error}", file.display()), None);
-            Exit::Environment
-        }
-    }
+pub(super) fn write_suites(file: &Path, suites: &[JunitSuite<'_>]) -> Result<(), CommandError> {
+    let text =
+        junit(suites).map_err(|error| CommandError::bug(error).context("the JUnit file was not made"))?;
+    gate::write_file(file, Content::Markup, text).map_err(|error| CommandError::unwritable(file, error))
 }

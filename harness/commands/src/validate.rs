@@ -9,7 +9,7 @@ use tally_runner::run::Launcher as _;
 
 use crate::launcher::Services;
 use crate::source::{self, Source};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// The flags of `tally validate`.
 #[derive(Debug, Args)]
@@ -26,7 +26,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
     for file in &args.files {
         let loaded = load(file, &[], output);
         let loaded = loaded.and_then(|loaded| validate_arms(file, loaded, output));
-        match loaded.and_then(|loaded| validate_files(file, loaded, output)) {
+        match loaded.and_then(|loaded| validate_files(file, loaded)) {
             Ok((_, experiment)) => {
                 output.line(&format!("ok     {}  ({})", file.display(), experiment.title));
                 let spare_ports = experiment.service().into_iter().flat_map(Service::spare_ports);
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
                 }
                 names.push(experiment.name);
             }
-            Err(failure) => exit = exit.worse(failure),
+            Err(error) => exit = exit.worse(output.report(error)),
         }
     }
     if exit == Exit::Pass {
@@ -55,15 +55,13 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 }
 
 /// Checks the files that the experiment refers to, such as data tables. Returns `loaded` unchanged if they are usable.
-pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
+pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment)) -> Loaded {
     let (_, experiment) = &loaded;
     // An experiment without a service belongs to the plug-in, which has its own check.
     if experiment.service().is_none()
         && let Some(check) = tally_runner::registry().check_files
-        && let Err(problem) = check(experiment)
     {
-        output.error(&format!("{}: {problem}", file.display()), None);
-        return Err(Exit::BadInput);
+        check(experiment).map_err(|error| CommandError::bad_input(error).context(file.display()))?;
     }
     if experiment.requested_service().is_none() {
         return Ok(loaded);
@@ -77,17 +75,12 @@ pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: 
     if checked.is_err() {
         Services.register_secrets(experiment, Path::new(""));
     }
-    match checked {
-        Ok(()) => Ok(loaded),
-        Err(tally_load::TrialError::Input { what, help }) => {
-            output.error(&format!("{}: {what}", file.display()), Some(&help));
-            Err(Exit::BadInput)
-        }
-        Err(other) => {
-            output.error(&format!("{}: {other}", file.display()), None);
-            Err(Exit::Environment)
-        }
-    }
+    checked.map_err(|error| {
+        error
+            .refusal_or(CommandError::environment)
+            .context(file.display())
+    })?;
+    Ok(loaded)
 }
 
 /// Checks each variant (*arm*) that the `[compare]` table defines. Returns `loaded` unchanged if all are valid.
@@ -96,31 +89,30 @@ fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> 
     if let Some(compare) = &experiment.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {
             load(file, changes, output)
-                .and_then(|variant| validate_files(file, variant, output))
-                .inspect_err(|_| output.note(&format!("that was arm `{arm}`")))?;
+                .and_then(|variant| validate_files(file, variant))
+                .map_err(in_arm(arm))?;
         }
     }
     Ok(loaded)
 }
 
-/// Adds the contents of the loads' files to the fingerprint; prints why a file is refused.
-pub(super) fn fingerprint_files(service: &mut Service, output: &Output) -> Result<(), Exit> {
-    tally_load::fingerprint_files(service).map_err(|problem| {
-        match problem {
-            tally_load::TrialError::Input { what, help } => output.error(&what, Some(&help)),
-            other => output.error(&other.to_string(), None),
-        }
-        Exit::BadInput
-    })
+/// Adds to an error in which arm it arose.
+pub(crate) fn in_arm(label: &str) -> impl FnOnce(CommandError) -> CommandError {
+    move |error| error.with_note(format!("that was arm `{label}`"))
 }
 
-/// The TOML source and the parsed experiment, or the exit code for a problem that has been printed.
-type Loaded = Result<(String, Experiment), Exit>;
+/// Adds the contents of the loads' files to the fingerprint.
+pub(super) fn fingerprint_files(service: &mut Service) -> Result<(), CommandError> {
+    tally_load::fingerprint_files(service).map_err(|error| error.refusal_or(CommandError::bad_input))
+}
 
-/// Reads and parses an experiment, a file or one of the catalog, with overrides; problems are printed.
+/// The TOML source and the parsed experiment.
+type Loaded = Result<(String, Experiment), CommandError>;
+
+/// Reads and parses an experiment, a file or one of the catalog, with overrides.
 ///
 /// # Errors
-/// The exit code, if it cannot be used.
+/// If it cannot be used.
 pub fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
     load_variant(None, file, overrides, output)
 }
@@ -170,37 +162,31 @@ fn load_variant(
     output: &Output,
 ) -> Loaded {
     let Source { name, text } = source::read(file, output)?;
-    match tally_config::parse_variant(&text, overrides, variant, &format_in(&folder_of(file))) {
-        Ok(mut experiment) => {
-            crate::pitfalls::point_out(&experiment, output);
-            if let Some(service) = experiment.requested_service_mut() {
-                set_folder(service, folder_of(file));
-                fingerprint_files(service, output)?;
-                if let Some(line) = &service.outside_base_path {
-                    // Secrets are not registered yet, and a query may have some.
-                    let line = line.split('?').next().unwrap_or_default();
-                    output.note_once(&format!(
-                        "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"
-                    ));
-                }
-                // Only HTTP and gRPC URLs are stored without a scheme.
-                let has_http_query = service
-                    .url
-                    .as_ref()
-                    .is_some_and(|url| url.scheme.is_none() && url.path.contains('?'));
-                if has_http_query {
-                    output.note_once("the query of `url` is not sent: put it into the requests");
-                }
-            }
-            Ok((text, experiment))
-        }
-        Err(problems) => {
-            output.diagnostics(&name, &text, &problems);
-            output.note(&format!(
-                "{} problem(s) in {name}. Nothing was run.",
-                problems.len()
+    let parsed = tally_config::parse_variant(&text, overrides, variant, &format_in(&folder_of(file)));
+    let mut experiment = parsed.map_err(|problems| {
+        let error = CommandError::invalid(&name, &text, problems);
+        let note = format!("{error}. Nothing was run.");
+        error.with_note(note)
+    })?;
+    crate::pitfalls::point_out(&experiment, output);
+    if let Some(service) = experiment.requested_service_mut() {
+        set_folder(service, folder_of(file));
+        fingerprint_files(service)?;
+        if let Some(line) = &service.outside_base_path {
+            // Secrets are not registered yet, and a query may have some.
+            let line = line.split('?').next().unwrap_or_default();
+            output.note_once(&format!(
+                "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"
             ));
-            Err(Exit::BadInput)
+        }
+        // Only HTTP and gRPC URLs are stored without a scheme.
+        let has_http_query = service
+            .url
+            .as_ref()
+            .is_some_and(|url| url.scheme.is_none() && url.path.contains('?'));
+        if has_http_query {
+            output.note_once("the query of `url` is not sent: put it into the requests");
         }
     }
+    Ok((text, experiment))
 }

@@ -6,24 +6,23 @@ use std::path::Path;
 use serde_json::json;
 use tally_config::Experiment;
 use tally_kubernetes_target::Permission;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_trial::TrialError;
 
 use crate::validate::load;
 
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
-fn read_with_arms(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
+fn read_with_arms(file: &Path, output: &Output) -> Result<Vec<Experiment>, CommandError> {
     let (_, experiment) = load(file, &[], output)?;
     if experiment
         .service()
         .is_none_or(|service| service.kind().environment != tally_config::Environment::Kubernetes)
     {
         let help = "leave it out: only a workload needs permissions, and may be left changed";
-        output.error(
-            &format!("{} tests no workload on Kubernetes", file.display()),
-            Some(help),
-        );
-        return Err(Exit::BadInput);
+        return Err(CommandError::refusal(
+            format!("{} tests no workload on Kubernetes", file.display()),
+            help,
+        ));
     }
     let mut all = vec![experiment.clone()];
     for changes in experiment.compare.iter().flat_map(|compare| &compare.changes) {
@@ -34,7 +33,11 @@ fn read_with_arms(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit>
 }
 
 /// The permissions that an experiment and its arms need, each once.
-fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
+fn permissions_of_all_arms(
+    file: &Path,
+    in_cluster: bool,
+    output: &Output,
+) -> Result<Vec<Permission>, CommandError> {
     let mut all = Vec::new();
     for arm in read_with_arms(file, output)? {
         let Some(service) = arm.service() else { continue };
@@ -44,8 +47,7 @@ fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Re
             .filter_map(|fault| fault.kind.primitive())
             .collect();
         let permissions = tally_kubernetes_target::permissions(service, &faults, in_cluster);
-        let mut permissions =
-            permissions.map_err(|problem| report_error(&problem, Exit::Environment, output))?;
+        let mut permissions = permissions.map_err(on_cluster(CommandError::environment))?;
         permissions.retain(|permission| !all.contains(permission));
         all.extend(permissions);
     }
@@ -53,11 +55,17 @@ fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Re
 }
 
 /// Prints for everything that the experiment does on its cluster whether the user is permitted to do it.
-pub(super) fn check_permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
-    match permissions_of_all_arms(file, in_cluster, output) {
-        Ok(permissions) => print(&permissions, &format!("tally run {}", file.display()), output),
-        Err(exit) => exit,
-    }
+pub(super) fn check_permissions(
+    file: &Path,
+    in_cluster: bool,
+    output: &Output,
+) -> Result<Exit, CommandError> {
+    let permissions = permissions_of_all_arms(file, in_cluster, output)?;
+    Ok(print(
+        &permissions,
+        &format!("tally run {}", file.display()),
+        output,
+    ))
 }
 
 /// Like `check_permissions`, but without an experiment, for any Deployment of a namespace.
@@ -66,18 +74,16 @@ pub(super) fn check_permissions_in_namespace(
     namespace: Option<&str>,
     in_cluster: bool,
     output: &Output,
-) -> Exit {
-    match tally_kubernetes_target::permissions_in_namespace(context, namespace, in_cluster) {
-        Ok((context, permissions)) => {
-            output.note(&format!("your permissions on {context}:"));
-            print(
-                &permissions,
-                "tally doctor EXPERIMENT, for what that one needs",
-                output,
-            )
-        }
-        Err(problem) => report_error(&problem, Exit::Environment, output),
-    }
+) -> Result<Exit, CommandError> {
+    let (context, permissions) =
+        tally_kubernetes_target::permissions_in_namespace(context, namespace, in_cluster)
+            .map_err(on_cluster(CommandError::environment))?;
+    output.note(&format!("your permissions on {context}:"));
+    Ok(print(
+        &permissions,
+        "tally doctor EXPERIMENT, for what that one needs",
+        output,
+    ))
 }
 
 fn print(permissions: &[Permission], next_command: &str, output: &Output) -> Exit {
@@ -104,12 +110,16 @@ fn print(permissions: &[Permission], next_command: &str, output: &Output) -> Exi
 }
 
 /// Refuses an experiment whose workload cannot be tested as it says. Returns the fewest pods with which it can begin.
-pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) -> Result<Option<u64>, Exit> {
+pub(super) fn check(
+    experiment: &Experiment,
+    in_cluster: bool,
+    output: &Output,
+) -> Result<Option<u64>, CommandError> {
     let Some(service) = experiment.service() else {
         return Ok(None);
     };
     let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
-    let checked = checked.map_err(|problem| report_error(&problem, Exit::Setup, output))?;
+    let checked = checked.map_err(on_cluster(CommandError::setup))?;
     if let Some(restored) = &checked.restored {
         output.note(restored);
     }
@@ -117,37 +127,25 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
 }
 
 /// Puts back what a killed run of the experiment left changed, in any of its arms.
-pub fn restore(file: &Path, output: &Output) -> Exit {
-    let arms = match read_with_arms(file, output) {
-        Ok(arms) => arms,
-        Err(exit) => return exit,
-    };
+///
+/// # Errors
+/// If the file has no workload, or something stays changed.
+pub fn restore(file: &Path, output: &Output) -> Result<Exit, CommandError> {
+    let arms = read_with_arms(file, output)?;
     let mut restored = Vec::new();
     for service in arms.iter().filter_map(|arm| arm.service()) {
-        match tally_kubernetes_target::clean_up(service) {
-            Ok(done) => restored.extend(done),
-            Err(problem) => return report_error(&problem, Exit::Cleanup, output),
-        }
+        restored
+            .extend(tally_kubernetes_target::clean_up(service).map_err(on_cluster(CommandError::cleanup))?);
     }
     let restored = (!restored.is_empty()).then(|| restored.join("; "));
     output.line(restored.as_deref().unwrap_or("nothing is left changed"));
     output.document(&json!({ "put_back": restored }));
-    Exit::Pass
+    Ok(Exit::Pass)
 }
 
-/// Prints `problem`. Returns `exit`, unless the user's input is at fault.
-fn report_error(problem: &TrialError, exit: Exit, output: &Output) -> Exit {
-    match problem {
-        TrialError::Input { what, help } => {
-            output.error(what, Some(help));
-            Exit::BadInput
-        }
-        other => {
-            output.error(
-                &other.to_string(),
-                Some("`kubectl` with the same context may say more"),
-            );
-            exit
-        }
+/// Makes an error of the cluster one of this `kind`, unless the user's input is at fault.
+fn on_cluster(kind: fn(TrialError) -> CommandError) -> impl FnOnce(TrialError) -> CommandError {
+    move |error| {
+        error.refusal_or(|other| kind(other).with_help("`kubectl` with the same context may say more"))
     }
 }

@@ -4,13 +4,14 @@
 //!
 //! # Example
 //!
-//! The program makes one `Output` from the `Style` that its flags ask for. A command that cannot read its file calls
-//! `Output::error` and returns `Exit::BadInput`, whose code is 2. One that succeeds gives its result to both
-//! `Output::line` and `Output::document`; only the second prints with `--json`, and only the first without. If there
-//! was no document, `Output::finish` prints one with the exit code and the errors, so that `--json` yields one even
-//! after a failure.
+//! The program makes one `Output` from the `Style` that its flags ask for. A command that cannot read its file returns
+//! `CommandError::BadInput`; `Output::report` prints that and gives its `Exit`, whose code is 2. One that succeeds gives
+//! its result to both `Output::line` and `Output::document`; only the second prints with `--json`, and only the first
+//! without. If there was no document, `Output::finish` prints one with the exit code and the errors, so that `--json`
+//! yields one even after a failure.
 
 mod diagnostics;
+mod error;
 mod exit;
 mod progress;
 mod refusal;
@@ -28,6 +29,7 @@ use tally_base::Diagnostic;
 use tally_log::Format;
 use tally_secrets::gate::{self, Content};
 
+pub use error::{Cause, CommandError, Problem};
 pub use exit::{Exit, table};
 pub use progress::Progress;
 pub use refusal::refuse;
@@ -240,8 +242,34 @@ impl Output {
         write_err(&line);
     }
 
+    /// Prints `error`, and returns its exit code. A command calls this itself only to go on after an error.
+    #[must_use]
+    pub fn report(&self, error: CommandError) -> Exit {
+        let exit = error.exit();
+        self.print_error(error);
+        exit
+    }
+
+    fn print_error(&self, error: CommandError) {
+        match error {
+            CommandError::Reported(_) => {}
+            CommandError::Usage(error) => {
+                // With `--json`, this prints the document too.
+                refuse(&error);
+                self.printed().has_result = true;
+            }
+            CommandError::Invalid { name, text, problems } => self.diagnostics(&name, &text, &problems),
+            CommandError::Several(errors) => errors.into_iter().for_each(|error| self.print_error(error)),
+            CommandError::Noted { source, note } => {
+                self.print_error(*source);
+                self.note(&note);
+            }
+            single => self.print_problem(&single.to_string(), single.help()),
+        }
+    }
+
     /// A problem without a place in a file.
-    pub fn error(&self, message: &str, help: Option<&str>) {
+    fn print_problem(&self, message: &str, help: Option<&str>) {
         // Concealed first, because a part of a credential would not be recognised.
         let shown = |text| shorten(&conceal(text, ""));
         let (message, help) = (shown(message), help.map(shown));

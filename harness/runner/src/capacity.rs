@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use tally_config::Experiment;
 use tally_history::{RunReader, Utilization, Window};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_reports::{Capacity, RateRun, unit};
 
 use self::judge::{Concurrency, Observed, Sustained, judge, measured_seconds, was_warming_up};
@@ -73,7 +73,7 @@ impl RateSearch<'_> {
     /// Runs the search. `experiment_of` makes the source and the experiment of each run.
     pub fn run(
         &self,
-        experiment_of: impl Fn(Attempt) -> Result<(String, Experiment), Exit>,
+        experiment_of: impl Fn(Attempt) -> Result<(String, Experiment), CommandError>,
         output: &Output,
     ) -> (Exit, Capacity) {
         let interrupt = Interrupt::listen();
@@ -114,7 +114,8 @@ impl RateSearch<'_> {
             (learnt.next.rate, learnt.next.is_long) = (rate, confirms);
             let attempted = experiment_of(learnt.next)
                 .and_then(|input| self.attempt(run, &input, &mut learnt, &mut capacity, interrupt, output));
-            if let Some(exit) = interrupt.exit().or(attempted.err()) {
+            let failure = attempted.err().map(|error| output.report(error));
+            if let Some(exit) = interrupt.exit().or(failure) {
                 capacity.sentence = format!(
                     "The search stopped at {}/s, before it had a result.",
                     unit::count(rate)
@@ -143,7 +144,7 @@ impl RateSearch<'_> {
         capacity: &mut Capacity,
         interrupt: Interrupt,
         output: &Output,
-    ) -> Result<(), Exit> {
+    ) -> Result<(), CommandError> {
         let finished = execute(
             source,
             experiment,
@@ -153,13 +154,17 @@ impl RateSearch<'_> {
         );
 
         let exit = finished.exit;
+        let ended = || CommandError::Reported(exit);
         if !matches!(exit, Exit::Pass | Exit::Fail | Exit::Inconclusive) {
-            return Err(exit);
+            return Err(ended());
         }
-        let report = finished.report.ok_or(exit)?;
-        let trial = report.trials.first().ok_or(exit)?;
+        let report = finished.report.ok_or_else(ended)?;
+        let trial = report.trials.first().ok_or_else(ended)?;
         // The empty name selects the measure phase.
-        let window = trial.summary.window("").ok_or(Exit::Bug)?;
+        let window = trial
+            .summary
+            .window("")
+            .ok_or(CommandError::Reported(Exit::Bug))?;
 
         learnt.next.earlier_runs += 1;
         let concurrency = &mut learnt.concurrency;
@@ -192,10 +197,9 @@ impl RateSearch<'_> {
                 from: span.from,
                 to: span.from + window.length,
             };
-            run.programs = self.utilization(directory, measured).map_err(|error| {
-                output.error(&error.to_string(), None);
-                Exit::Environment
-            })?;
+            run.programs = self
+                .utilization(directory, measured)
+                .map_err(CommandError::environment)?;
         }
         run.page = finished
             .directory

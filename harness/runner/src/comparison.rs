@@ -8,10 +8,12 @@ mod order;
 mod present;
 mod resume;
 
-pub use arm::{Arm, ArmError};
+pub use arm::Arm;
 pub use execute::{ComparisonPlan, ComparisonRun, run_comparison};
 pub use gather::gather;
-pub use present::{PAGE, conclude, link, present, present_recovery, publish, write_comparison};
+pub use present::{
+    DocumentError, PAGE, conclude, link, present, present_recovery, publish, write_comparison,
+};
 pub use resume::{count_finished_trials, resume_all};
 
 #[cfg(test)]

@@ -38,6 +38,8 @@ pub use checking::{check_options, plan_of};
 pub use claims::{Extent, of_checkers};
 pub use conclusion::Finished;
 pub use experiment::execute;
+pub use failure::no_place_for_runs;
+pub(crate) use failure::not_recorded;
 pub use interference::excuse_interference;
 pub use interrupt::Interrupt;
 pub use killed::report_killed;

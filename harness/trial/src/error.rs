@@ -2,6 +2,7 @@
 
 use tally_clients::LoadError;
 use tally_history::{Doubt, HistoryError};
+use tally_output::CommandError;
 
 /// Why a trial could not run.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,14 @@ impl TrialError {
         Self::Input {
             what: what.into(),
             help: help.into(),
+        }
+    }
+
+    /// As the error of a command: bad input with its remedy, or else what `otherwise` makes of it.
+    pub fn refusal_or(self, otherwise: impl FnOnce(Self) -> CommandError) -> CommandError {
+        match self {
+            Self::Input { what, help } => CommandError::refusal(what, help),
+            other => otherwise(other),
         }
     }
 }

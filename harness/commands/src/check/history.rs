@@ -12,7 +12,7 @@ use tally_checkers::{Options, check_history, model_example, model_result};
 use tally_consistency::jepsen::{self, Conventions, Imported, Origin};
 use tally_consistency::{AnyModel, KINDS, Promises};
 use tally_history::{Doubt, Effect, FaultRecord, Validity};
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 use tally_reports::chart::Clock;
 use tally_reports::{CheckedHistory, Violation};
 use tally_secrets::gate::{self, Content};
@@ -65,7 +65,7 @@ fn html_path(text: &str) -> Result<PathBuf, &'static str> {
 
 impl HistoryFlags {
     /// The model that `--model` names, if any. The error names the first flag that does not apply to that model.
-    pub(super) fn model(&self) -> Result<Option<AnyModel>, String> {
+    pub(super) fn model(&self) -> Result<Option<AnyModel>, CommandError> {
         let models_taking = |key| {
             KINDS
                 .iter()
@@ -97,10 +97,10 @@ impl HistoryFlags {
             .iter()
             .find(|(_, models, is_given)| *is_given && !models.contains(&name))
         {
-            return Err(format!(
+            return Err(CommandError::bad_input(format!(
                 "--{flag} has no effect here: it needs `--model {}`",
                 models.join("` or `")
-            ));
+            )));
         }
 
         if name == "bank"
@@ -109,7 +109,9 @@ impl HistoryFlags {
                 .as_ref()
                 .is_some_and(|total| total.parse::<i64>().is_err())
         {
-            return Err("--initial is the total of a bank, and must be an integer".to_owned());
+            return Err(CommandError::bad_input(
+                "--initial is the total of a bank, and must be an integer",
+            ));
         }
 
         Ok(AnyModel::named(name))
@@ -137,11 +139,9 @@ pub(super) fn run(
     flags: &HistoryFlags,
     options: &Options,
     output: &Output,
-) -> Exit {
-    if let Some(file) = &flags.html
-        && let Err(exit) = overwrite::check(file, Kind::Page, output)
-    {
-        return exit;
+) -> Result<Exit, CommandError> {
+    if let Some(file) = &flags.html {
+        overwrite::check(file, Kind::Page)?;
     }
 
     let conventions = Conventions {
@@ -180,11 +180,8 @@ pub(super) fn run(
                 histories.push(checked);
             }
             Err(error) => {
-                output.error(
-                    &error,
-                    Some("a history has events like `{:process 0, :type :invoke, :f :read, :value nil}`"),
-                );
-                exit = exit.worse(Exit::BadInput);
+                let help = "a history has events like `{:process 0, :type :invoke, :f :read, :value nil}`";
+                exit = exit.worse(output.report(CommandError::refusal(error, help)));
             }
         }
     }
@@ -197,17 +194,15 @@ pub(super) fn run(
                 history.write(doc);
             }
         });
-        let page = page.map_err(|error| error.to_string());
-        if let Err(error) = page
-            .and_then(|page| gate::write_file(path, Content::Markup, page).map_err(|error| error.to_string()))
-        {
-            output.error(&format!("cannot write {}: {error}", path.display()), None);
-            exit = exit.worse(Exit::Environment);
+        let write = || -> Result<(), Cause> { Ok(gate::write_file(path, Content::Markup, page?)?) };
+        if let Err(cause) = write() {
+            let error = CommandError::environment(cause).context(format!("cannot write {}", path.display()));
+            exit = exit.worse(output.report(error));
         }
     }
 
     output.document(&json!({ "exit_code": exit.code(), "histories": histories }));
-    exit
+    Ok(exit)
 }
 
 fn check(file: &str, imported: &Imported, options: &Options, output: &Output) -> CheckedHistory {

@@ -8,9 +8,10 @@ use std::fmt;
 use tally_config::{ErrorLimit, Experiment, Plan, parse_duration};
 use tally_core::Moment;
 use tally_history::{FaultRecord, window_name};
+use tally_output::CommandError;
 use toml::{Table, Value};
 
-use crate::experiment_file::{self, ProblemWithHelp};
+use crate::experiment_file;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Case {
@@ -239,7 +240,7 @@ impl Case {
     }
 
     /// The case as an experiment file, without comparisons, and with no expectations but limits on errors.
-    pub(super) fn text(&self) -> Result<String, ProblemWithHelp> {
+    pub(super) fn text(&self) -> Result<String, CommandError> {
         let mut file = self.file.clone();
         file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
         file.insert("seed".into(), (self.seed as i64).into());

@@ -131,7 +131,7 @@ impl<'a> Runner<'a> {
         };
         if let Some(service) = experiment.service_mut() {
             crate::validate::set_folder(service, self.folder.to_owned());
-            fingerprint_files(service, &self.output)?;
+            fingerprint_files(service).map_err(|error| self.output.report(error))?;
             // Sites are recorded from the load on, and some are reached only by the first write. The steps of a scenario cannot
             // be judged without a rehearsal, though.
             for load in &mut service.loads {

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Map, json};
 use tally_config::Url;
 use tally_openapi::{Amount, Imported, LeftOut, MAX_BYTES, Settings, Unreadable};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_tables::TableError;
 
 use super::{Import, written};
@@ -96,8 +96,7 @@ fn settings(args: &Import, served_by: Option<String>) -> Result<Settings, TableE
 
 /// The headers of `-H`. An import writes no secret into the experiment.
 fn headers(args: &Import) -> Result<Vec<(String, String)>, TableError> {
-    let headers =
-        crate::load::headers(&args.headers).map_err(|(problem, help)| TableError::new(problem, help))?;
+    let headers = crate::load::headers(&args.headers).map_err(super::as_table_error)?;
     let header = |(name, value): (String, toml::Value)| {
         let shown = name.escape_debug();
         let Some(value) = value.as_str() else {
@@ -120,7 +119,7 @@ fn headers(args: &Import) -> Result<Vec<(String, String)>, TableError> {
 }
 
 /// Prints or writes the experiment, and says what it sends, lacks and needs.
-pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Exit {
+pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Result<Exit, CommandError> {
     let left_out = imported.left_out.iter();
     let left_out =
         left_out.map(|left| json!({ "operation": left.operation, "reason": left.reason.to_string() }));
@@ -129,10 +128,7 @@ pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Exit
         ("left_out".to_owned(), left_out.collect()),
         ("variables".to_owned(), json!(imported.variables)),
     ]);
-    let exit = super::print(args, &imported.text, details, output);
-    if exit != Exit::Pass {
-        return exit;
-    }
+    super::print(args, &imported.text, details, output)?;
 
     let (sent, all) = (imported.operations, imported.operations + imported.left_out.len());
     output.note(&match &imported.resources[..] {
@@ -166,5 +162,5 @@ pub(super) fn print(args: &Import, imported: &Imported, output: &Output) -> Exit
     } else if let Some(file) = &args.out {
         output.note(&format!("next: tally run {}", file.display()));
     }
-    exit
+    Ok(Exit::Pass)
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use clap::ArgMatches;
 use serde_json::json;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_request::import::{Imported, Recorded, curl, har, is_curl, is_har, unsupported_format};
 use tally_request::{Name, Template, body_text};
 use tally_tables::{TableError, too_large};
@@ -60,7 +60,11 @@ struct Converted {
 }
 
 /// Makes an experiment from a description or a file of requests; none if the file is a trace.
-pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Option<Exit> {
+pub(super) fn import(
+    args: &Import,
+    given: &ArgMatches,
+    output: &Output,
+) -> Option<Result<Exit, CommandError>> {
     let has_any = |ids: &[&str]| ids.iter().any(|id| is_given(given, id));
     let unfit = |message: &str| Err(TableError::new(message, "leave them out"));
     let exit = match read(args) {
@@ -96,19 +100,25 @@ pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Opti
             Some(_) => problem,
             None => problem.in_file(Some(&tally_secrets::redact(&args.file.display().to_string()))),
         };
-        output.error(&problem.to_string(), None);
-        output.document(&json!({ "problems": [problem.to_string()] }));
-        Exit::BadInput
+        let document = json!({ "problems": [problem.to_string()] });
+        let exit = output.report(CommandError::bad_input(problem));
+        output.document(&document);
+        Ok(exit)
     }))
 }
 
-fn import_recording(args: &Import, source: &Source, output: &Output) -> Result<Exit, TableError> {
+/// The outer error is a problem of the source, and the inner one a problem of `--out`.
+fn import_recording(
+    args: &Import,
+    source: &Source,
+    output: &Output,
+) -> Result<Result<Exit, CommandError>, TableError> {
     let converted = convert_source(args, &source.text, source.kind == Kind::Har)?;
     // Check `--out` before writing the secrets. Their file must not exist yet, so leaving one behind would block a retry.
     if let Some(file) = &args.out
-        && let Err(exit) = crate::overwrite::check_experiment(file, &converted.text, output)
+        && let Err(error) = crate::overwrite::check_experiment(file, &converted.text)
     {
-        return Ok(exit);
+        return Ok(Err(error));
     }
     if let Some(file) = &args.secrets {
         secrets::write(file, &converted.imported.secrets)?;
@@ -289,8 +299,8 @@ fn convert_source(args: &Import, source: &str, is_har: bool) -> Result<Converted
             "import a part of the file, or add --no-static",
         ));
     }
-    let text = written::experiment(args, &imported.connection, &requests, is_har)
-        .map_err(|(problem, help)| TableError::new(problem, help))?;
+    let text =
+        written::experiment(args, &imported.connection, &requests, is_har).map_err(super::as_table_error)?;
     let stale_tokens = requests
         .iter()
         .flat_map(|recorded| recorded.stale_tokens.clone())
@@ -356,11 +366,8 @@ fn requests_to_server<'a>(
 }
 
 /// Prints or writes the experiment, with remarks about what was left out or changed.
-fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
-    let exit = super::print(args, &converted.text, serde_json::Map::new(), output);
-    if exit != Exit::Pass {
-        return exit;
-    }
+fn print(args: &Import, converted: &Converted, output: &Output) -> Result<Exit, CommandError> {
+    super::print(args, &converted.text, serde_json::Map::new(), output)?;
 
     let reasons = converted.imported.left_out.iter();
     let reasons: Vec<String> = reasons
@@ -413,7 +420,7 @@ fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
         let folder = if file.components().count() == 1 { "./" } else { "" };
         output.note(&format!("`. {folder}{}` sets every one", file.display()));
     }
-    exit
+    Ok(Exit::Pass)
 }
 
 #[cfg(test)]

@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use tally_config::{Experiment, MAX_FILE_BYTES, Url};
+use tally_output::CommandError;
 use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use tally_tables::TableError;
 use toml::{Table, Value};
 
 use super::{Import, steps};
-use crate::experiment_file::{ProblemWithHelp, connect_to, file, table, text};
+use crate::experiment_file::{connect_to, file, table, text};
 use crate::load::MAX_REDIRECTS;
 
 /// The rate of requests without `--rate`.
@@ -24,7 +25,7 @@ pub(super) fn experiment(
     connection: &ConnectionOptions,
     requests: &[&Recorded],
     is_session: bool,
-) -> Result<String, ProblemWithHelp> {
+) -> Result<String, CommandError> {
     let rate = args.rate.as_deref().unwrap_or(DEFAULT_RATE);
     let common = common_headers(requests)?;
 
@@ -113,7 +114,7 @@ pub(super) fn parse(text: &str) -> Result<Experiment, TableError> {
 }
 
 /// The headers that all of several requests have, which are written once. Fails if the rest would not fit in a file.
-fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, ProblemWithHelp> {
+fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, CommandError> {
     let &[first, _, ..] = requests else {
         return Ok(Vec::new());
     };
@@ -136,10 +137,10 @@ fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, Prob
     Ok(common)
 }
 
-fn too_large() -> ProblemWithHelp {
-    (
+fn too_large() -> CommandError {
+    CommandError::refusal(
         format!("the experiment would be larger than {} MiB", MAX_FILE_BYTES >> 20),
-        "import fewer requests, for example with --no-static or without large bodies".to_owned(),
+        "import fewer requests, for example with --no-static or without large bodies",
     )
 }
 
@@ -147,8 +148,9 @@ fn target_table(
     origin: &str,
     common_headers: &[&Header],
     connection: &ConnectionOptions,
-) -> Result<Value, ProblemWithHelp> {
-    let url = Url::parse(origin).map_err(|(problem, help)| (format!("`{origin}`: {problem}"), help))?;
+) -> Result<Value, CommandError> {
+    let url = Url::parse(origin)
+        .map_err(|(problem, help)| CommandError::refusal(format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));

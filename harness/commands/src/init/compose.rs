@@ -5,9 +5,9 @@ mod service;
 
 use std::path::Path;
 
-use tally_output::Output;
+use tally_output::{CommandError, Output};
 
-use crate::experiment_file::{ProblemWithHelp, text};
+use crate::experiment_file::text;
 use service::Service;
 
 const ETCD_PORT: u64 = 2379;
@@ -15,18 +15,19 @@ const REDIS_PORT: u64 = 6379;
 const POSTGRES_PORT: u64 = 5432;
 
 /// The text of an experiment in `directory`. Prints what the Compose file does not show.
-pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Result<String, ProblemWithHelp> {
+pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Result<String, CommandError> {
     // With a directory, Compose merges the files as it does for `docker compose up`.
     let overrides = tally_container_target::compose_overrides(file);
     let source = match &overrides {
         Some(_) => Path::new(".").join(file).with_file_name(""),
         None => file.to_owned(),
     };
-    let described = tally_container_target::describe_compose(&source)?;
+    let described = tally_container_target::describe_compose(&source)
+        .map_err(|(problem, help)| CommandError::refusal(problem, help))?;
     if described.is_empty() {
-        return Err((
+        return Err(CommandError::refusal(
             format!("{} starts no service", file.display()),
-            "if its services have `profiles`, name one in COMPOSE_PROFILES".to_owned(),
+            "if its services have `profiles`, name one in COMPOSE_PROFILES",
         ));
     }
     let services: Vec<_> = described
@@ -37,12 +38,12 @@ pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Resu
         .iter()
         .all(|service| service.candidate_ports().is_empty() && !service.is_published())
     {
-        return Err((
+        return Err(CommandError::refusal(
             format!(
                 "cannot tell where the load should go: no service of {} names a port for it",
                 file.display()
             ),
-            "add `expose: [8080]` to the one that is to receive the load".to_owned(),
+            "add `expose: [8080]` to the one that is to receive the load",
         ));
     }
 

@@ -11,8 +11,8 @@ use tally_reports::{Comparison, JunitFound, JunitSuite};
 
 use super::{Run, RunPlugin};
 use crate::summary::write_suites;
-use crate::validate::{load, load_live};
-use tally_output::{Exit, Output};
+use crate::validate::{in_arm, load, load_live};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::comparison::{Arm, ComparisonPlan, conclude, run_comparison};
 use tally_runner::run::{Interrupt, Settings, seed};
 
@@ -45,7 +45,9 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
     }
     if let Some(file) = &args.junit {
         let suites: Vec<JunitSuite<'_>> = compared.iter().flat_map(Compared::suites).collect();
-        exit = exit.worse(write_suites(file, &suites, output));
+        if let Err(error) = write_suites(file, &suites) {
+            exit = exit.worse(output.report(error));
+        }
     }
     let documents: Vec<Value> = compared.iter().map(Compared::document).collect();
     output.document(&json!({ "exit_code": exit.code(), "comparisons": documents }));
@@ -126,9 +128,9 @@ pub(super) fn plan(
     overrides: &[(String, String)],
     plugin: Option<&dyn RunPlugin>,
     output: &Output,
-) -> Result<ComparisonPlan, Exit> {
+) -> Result<ComparisonPlan, CommandError> {
     let (mut source, mut original) = load(file, overrides, output)?;
-    crate::compare::check_gates(&args.fail_if, &original.load_names(), output)?;
+    crate::compare::check_gates(&args.fail_if, &original.load_names())?;
 
     let declared_arms = original.compare.as_ref().map(|compare| compare.arms.as_slice());
     // `--against` replaces the arms of the file.
@@ -140,23 +142,18 @@ pub(super) fn plan(
     // Several arms in the file are the whole comparison; otherwise the plug-in adds the unchanged experiment.
     let is_complete = arms_from_file.is_some_and(|arms| arms.len() > 1);
     let names = arms_from_file.unwrap_or(&args.against);
-    let arms = match plugin {
-        Some(plugin) if original.service().is_none() => plugin.arms(names, is_complete, &original, output),
-        _ => Arm::parse_all(names, &original, &|text| Arm::of_service(text, &original)).map(|mut arms| {
+    let (arms, uses_live_table) = match plugin {
+        Some(plugin) if original.service().is_none() => plugin.arms(names, is_complete, &original, output)?,
+        _ => {
+            let mut arms = Arm::parse_all(names, &original, &|text| Arm::of_service(text, &original))
+                .map_err(CommandError::Several)?;
             // Two named programs are compared with each other; a single one with the program of the file.
             if arms.len() < 2 {
                 arms.push(Arm::unchanged("file".to_owned()));
             }
-            let uses_live_table = false;
-            (arms, uses_live_table)
-        }),
-    };
-    let (arms, uses_live_table) = arms.map_err(|problems| {
-        for problem in problems {
-            output.error(&problem.message, Some(&problem.help));
+            (arms, false)
         }
-        Exit::BadInput
-    })?;
+    };
 
     let load = if uses_live_table { load_live } else { load };
     if uses_live_table {
@@ -176,11 +173,10 @@ pub(super) fn plan(
     let budget = args.max_trials.or_else(|| of_file?.max_trials);
     let spare_pairs = match budget {
         Some(_) if gates.is_empty() => {
-            output.error(
+            return Err(CommandError::refusal(
                 "only a gate adds trials, and there is none",
-                Some("add one with --fail-if, or set --trials"),
-            );
-            return Err(Exit::BadInput);
+                "add one with --fail-if, or set --trials",
+            ));
         }
         _ if gates.is_empty() => 0,
         budget => budget
@@ -198,12 +194,10 @@ pub(super) fn plan(
             trial_overrides.push(("trials".to_owned(), "1".to_owned()));
             // An arm's trials differ only in their seed, so its files are checked once.
             let loaded = load(file, &trial_overrides, output).and_then(|loaded| match pair {
-                0 => crate::validate::validate_files(file, loaded, output),
+                0 => crate::validate::validate_files(file, loaded),
                 _ => Ok(loaded),
             });
-            let (_, experiment) = loaded.inspect_err(|_| {
-                output.note(&format!("that was arm `{}`", arm.label));
-            })?;
+            let (_, experiment) = loaded.map_err(in_arm(&arm.label))?;
             pairs.push(experiment);
         }
         experiments.push(pairs);
@@ -211,13 +205,12 @@ pub(super) fn plan(
 
     if let [only] = &arms[..] {
         let problem = format!("`{}` is the only arm, so there is nothing to compare", only.label);
-        output.error(
-            &problem,
-            Some("name one with --against that differs from the file's own settings"),
-        );
-        return Err(Exit::BadInput);
+        return Err(CommandError::refusal(
+            problem,
+            "name one with --against that differs from the file's own settings",
+        ));
     }
-    must_be_fair(&arms, &experiments, output)?;
+    must_be_fair(&arms, &experiments)?;
     if !args.dry_run {
         must_start_alike(&arms, &experiments, args, output)?;
     }
@@ -237,30 +230,28 @@ fn must_start_alike(
     experiments: &[Vec<Experiment>],
     args: &Run,
     output: &Output,
-) -> Result<(), Exit> {
+) -> Result<(), CommandError> {
     let mut initial_pods = Vec::new();
     for (arm, pairs) in arms.iter().zip(experiments) {
-        let pods = crate::workload::check(&pairs[0], args.in_cluster, output)
-            .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
+        let pods = crate::workload::check(&pairs[0], args.in_cluster, output).map_err(in_arm(&arm.label))?;
         initial_pods.extend(pods.map(|pods| (&arm.label, pods)));
     }
 
     if let Some(&(first, first_pods)) = initial_pods.first()
         && let Some((other, pods)) = initial_pods.iter().find(|(_, pods)| *pods != first_pods)
     {
-        output.error(
-            &format!(
+        return Err(CommandError::refusal(
+            format!(
                 "`{first}` would begin with {first_pods} pod(s) and `{other}` with {pods}, so no trial would count"
             ),
-            Some("give all arms the same minimum; to see what another one gives, run each by itself"),
-        );
-        return Err(Exit::BadInput);
+            "give all arms the same minimum; to see what another one gives, run each by itself",
+        ));
     }
     Ok(())
 }
 
 /// Refuses arms whose results could not be compared, before anything is run.
-fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) -> Result<(), Exit> {
+fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>]) -> Result<(), CommandError> {
     let settings: Vec<Value> = experiments
         .iter()
         .map(|pairs| serde_json::to_value(pairs.first()).unwrap_or_default())
@@ -271,21 +262,17 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
         .map(|(arm, settings)| (arm.label.as_str(), vec![settings]))
         .collect();
     let Err(unfair) = tally_reports::check_comparable(&labelled, &tally_runner::registry().reports) else {
-        return must_send_same_requests(arms, experiments, output);
+        return must_send_same_requests(arms, experiments);
     };
-    for problem in &unfair.problems {
-        let help = "arms share everything but what is compared: scaler, protocol, suite, dispatch; change it for all with --set";
-        output.error(&format!("not comparable: {problem}"), Some(help));
-    }
-    Err(Exit::BadInput)
+    let help = "arms share everything but what is compared: scaler, protocol, suite, dispatch; change it for all with --set";
+    let refusal = |problem| CommandError::refusal(problem, help).context("not comparable");
+    Err(CommandError::Several(
+        unfair.problems.into_iter().map(refusal).collect(),
+    ))
 }
 
 /// Refuses arms of a service whose loads differ: the comparison is between services, not between loads.
-fn must_send_same_requests(
-    arms: &[Arm],
-    experiments: &[Vec<Experiment>],
-    output: &Output,
-) -> Result<(), Exit> {
+fn must_send_same_requests(arms: &[Arm], experiments: &[Vec<Experiment>]) -> Result<(), CommandError> {
     let first_trials = experiments.iter().filter_map(|pairs| pairs.first());
     let plan_fingerprint = |experiment: &Experiment| {
         experiment
@@ -298,11 +285,10 @@ fn must_send_same_requests(
         return Ok(());
     };
     let (baseline, other) = (&arms[0].label, &arms[other].label);
-    output.error(
-        &format!("not comparable: `{baseline}` and `{other}` get different requests"),
-        Some("arms share their loads; change these for all at the top of the file"),
-    );
-    Err(Exit::BadInput)
+    Err(CommandError::refusal(
+        format!("not comparable: `{baseline}` and `{other}` get different requests"),
+        "arms share their loads; change these for all at the top of the file",
+    ))
 }
 
 /// Prints what each comparison would do and touch, and the order of its trials.

@@ -6,7 +6,7 @@ use serde_json::json;
 use tally_config::{Experiment, Iterations, Think};
 use tally_history::RunReader;
 use tally_load::trace::{self, Entry, Message};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_reports::unit;
 use tally_runner::run::{Interrupt, Settings, execute};
 use tally_workloads::Pattern;
@@ -14,13 +14,16 @@ use tally_workloads::Pattern;
 /// The most lines that are printed of a body.
 const MAX_BODY_LINES: usize = 20;
 
-pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settings, output: &Output) -> Exit {
+pub(super) fn run(
+    (source, experiment): &(String, Experiment),
+    settings: &Settings,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     let Some(once) = with_one_iteration(experiment, output) else {
-        output.error(
+        return Err(CommandError::refusal(
             "--once needs a load of requests or steps on your own service",
-            Some("for a model or the platform, shorten the run with --set phases.measure=2s"),
-        );
-        return Exit::BadInput;
+            "for a model or the platform, shorten the run with --set phases.measure=2s",
+        ));
     };
 
     // This run is not a result, so it must not become the latest run.
@@ -87,7 +90,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
     }
 
     output.document(&json!({ "exit_code": exit.code(), "verdict": exit.word(), "trace": entries }));
-    exit
+    Ok(exit)
 }
 
 fn read_trace(runs_dir: &std::path::Path) -> Option<Vec<Entry>> {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use tally_config::Experiment;
 use tally_history::ArmRecord;
+use tally_output::CommandError;
 
 /// The most arms of one comparison.
 const MAX_ARMS: usize = 20;
@@ -36,14 +37,10 @@ impl Arm {
     ///
     /// # Errors
     /// If it is neither.
-    pub fn of_service(text: &str, experiment: &Experiment) -> Result<Self, ArmError> {
+    pub fn of_service(text: &str, experiment: &Experiment) -> Result<Self, CommandError> {
         let help = "name each program: `--against old=./orders-1.4,new=./orders-1.5`";
-        let not_an_arm = |text: &str| {
-            ArmError::new(
-                format!("`{}` is not an arm", text.escape_debug()),
-                help.to_owned(),
-            )
-        };
+        let not_an_arm =
+            |text: &str| CommandError::refusal(format!("`{}` is not an arm", text.escape_debug()), help);
         let text = text.trim();
         let (name, value) = text.split_once('=').ok_or_else(|| not_an_arm(text))?;
         let (name, value) = (name.trim(), value.trim());
@@ -83,8 +80,8 @@ impl Arm {
     pub fn parse_all(
         list: &[String],
         experiment: &Experiment,
-        parse: &dyn Fn(&str) -> Result<Self, ArmError>,
-    ) -> Result<Vec<Self>, Vec<ArmError>> {
+        parse: &dyn Fn(&str) -> Result<Self, CommandError>,
+    ) -> Result<Vec<Self>, Vec<CommandError>> {
         let (mut arms, mut problems) = (Vec::<Self>::new(), Vec::new());
         for text in list {
             let arm = match Self::of_file(text, experiment) {
@@ -92,16 +89,18 @@ impl Arm {
                 None => parse(text),
             };
             match arm {
-                Ok(arm) if arms.iter().any(|known| known.label == arm.label) => problems.push(ArmError::new(
-                    format!("arm `{}` is named twice", arm.label),
-                    "an arm against itself needs two names; leave one out".to_owned(),
-                )),
+                Ok(arm) if arms.iter().any(|known| known.label == arm.label) => {
+                    problems.push(CommandError::refusal(
+                        format!("arm `{}` is named twice", arm.label),
+                        "an arm against itself needs two names; leave one out",
+                    ));
+                }
                 Ok(arm) => arms.push(arm),
                 Err(problem) => problems.push(problem),
             }
         }
         if arms.len() > MAX_ARMS {
-            problems.push(ArmError::new(
+            problems.push(CommandError::refusal(
                 format!("{} arms are too many to run side by side", arms.len()),
                 format!("name at most {MAX_ARMS}; `tally compare` takes any number of stored runs"),
             ));
@@ -154,22 +153,6 @@ fn replaced_word_index(program: &str, experiment: &Experiment) -> usize {
         words.position(|word| script_extension(word.text()).as_ref() == Some(&extension))
     });
     script_index.unwrap_or(0)
-}
-
-/// What is wrong with a list of arms, and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ArmError {
-    /// What is wrong.
-    pub message: String,
-    /// What to do.
-    pub help: String,
-}
-
-impl ArmError {
-    /// An error with its remedy.
-    pub const fn new(message: String, help: String) -> Self {
-        Self { message, help }
-    }
 }
 
 #[cfg(test)]

@@ -8,8 +8,8 @@ use tally_history::{ArmRecord, ArmTrial, ComparisonStart, ComparisonWriter, Gate
 use super::arm::Arm;
 use super::decision::{exit_of, needs_another_pair};
 use super::order::{Slot, slots};
-use crate::run::{Finished, Interrupt, Settings, execute, set_flags};
-use tally_output::{Exit, Output};
+use crate::run::{Finished, Interrupt, Settings, execute, no_place_for_runs, not_recorded, set_flags};
+use tally_output::{Cause, Exit, Output};
 
 /// An experiment and its arms, read and checked.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ fn judge_timing(finished: &mut Finished, plan: &ComparisonPlan, trial: &str, out
 
 /// Runs the trials that the writer's record lacks.
 pub(super) fn run_rest(
-    writer: Result<ComparisonWriter, String>,
+    writer: Result<ComparisonWriter, Cause>,
     plan: &ComparisonPlan,
     settings: &Settings,
     fail_fast: bool,
@@ -117,10 +117,9 @@ pub(super) fn run_rest(
 ) -> ComparisonRun {
     let mut writer = match writer {
         Ok(writer) => writer,
-        Err(problem) => {
-            output.error(&problem, Some("choose another place with --runs-dir"));
+        Err(cause) => {
             return ComparisonRun {
-                exit: Exit::Environment,
+                exit: output.report(no_place_for_runs(cause)),
                 directory: None,
             };
         }
@@ -177,11 +176,7 @@ pub(super) fn run_rest(
             exit_code: finished.exit.code(),
         });
         if let Err(error) = written {
-            output.error(
-                &format!("the comparison was not recorded: {error}"),
-                error.remedy(),
-            );
-            exit = exit.worse(Exit::Environment);
+            exit = exit.worse(output.report(not_recorded("the comparison was not recorded", error)));
             break;
         }
 
@@ -203,11 +198,7 @@ pub(super) fn run_rest(
         _ => RunStatus::Complete,
     };
     if let Err(error) = writer.finish(status, exit.code()) {
-        output.error(
-            &format!("the comparison was not recorded: {error}"),
-            error.remedy(),
-        );
-        exit = exit.worse(Exit::Environment);
+        exit = exit.worse(output.report(not_recorded("the comparison was not recorded", error)));
     }
     ComparisonRun {
         exit,
@@ -250,7 +241,7 @@ pub(super) fn arm_records(plan: &ComparisonPlan) -> Vec<ArmRecord> {
     arms
 }
 
-pub(super) fn create_record(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, String> {
+pub(super) fn create_record(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, Cause> {
     for experiment in plan.experiments.iter().filter_map(|trials| trials.first()) {
         settings
             .launcher(experiment)
@@ -270,5 +261,5 @@ pub(super) fn create_record(plan: &ComparisonPlan, settings: &Settings) -> Resul
         pairs: plan.pair_count(),
         arms: &arms,
     };
-    ComparisonWriter::create(&settings.runs_dir, start).map_err(|error| error.to_string())
+    Ok(ComparisonWriter::create(&settings.runs_dir, start)?)
 }

@@ -8,7 +8,8 @@ use tally_history::{ArmTrial, ComparisonReader, RunReader};
 use tally_reports::{Arm, ComparedRun};
 
 /// A problem with one of the runs.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{wanted}: {problem}")]
 pub struct Missing {
     /// What was asked for.
     pub wanted: String,

@@ -3,21 +3,44 @@
 use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
-use tally_history::{Gate, write_documents};
+use tally_history::{Gate, HistoryError, write_documents};
 use tally_reports::{
-    Arm, Comparison, ComparisonVerdict, Document, Format, RecoveryComparison, comparison_html,
+    Arm, Comparison, ComparisonVerdict, Document, Format, NotComparable, RecoveryComparison, comparison_html,
     comparison_text, to_html, to_text,
 };
 
 use super::gather::{Gathered, Missing, gather};
 use crate::registry;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// The file name of a comparison's HTML page.
 pub const PAGE: &str = "comparison.html";
 
+/// Why the documents of a comparison were not written.
+#[derive(Debug, thiserror::Error)]
+pub enum DocumentError {
+    /// Some trials have no results.
+    #[error("{}", .0.iter().map(Missing::to_string).collect::<Vec<_>>().join("; "))]
+    Missing(Vec<Missing>),
+    /// The arms differ in more than what is compared.
+    #[error(transparent)]
+    NotComparable(#[from] NotComparable),
+    /// The page cannot be made.
+    #[error(transparent)]
+    Render(#[from] tally_reports::Error),
+    /// The results cannot be turned into JSON.
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    /// A file cannot be written.
+    #[error(transparent)]
+    Write(#[from] HistoryError),
+}
+
 /// Compares the runs, prints the result as text or in `format`, and writes page, text and JSON into `directory`.
 /// `trials` is the worst verdict of the trials, if they have just run.
+///
+/// # Errors
+/// If nothing can be compared. Later problems are printed, and are part of the exit code.
 pub fn present(
     mut gathered: Gathered,
     directory: &Path,
@@ -25,25 +48,20 @@ pub fn present(
     trials: Option<Exit>,
     format: Option<&Format>,
     output: &Output,
-) -> (Exit, Option<Comparison>) {
+) -> Result<(Exit, Comparison), CommandError> {
     note_left_out(&gathered, output);
     if gathered.arms.len() < 2 {
         let help = "name two runs or more; runs with the same settings are trials of one arm unless they have labels: a=RUN b=RUN";
-        output.error("there is only one arm to compare", Some(help));
-        return (Exit::BadInput, None);
+        return Err(CommandError::refusal("there is only one arm to compare", help));
     }
 
     link_runs(&mut gathered.arms, directory);
-    let mut comparison = match Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports) {
-        Ok(comparison) => comparison,
-        Err(unfair) => {
-            for problem in &unfair.problems {
-                output.error(&format!("not comparable: {problem}"), None);
-            }
-            output.note("Nothing was compared: arms must share workload, phases, faults, bounds, replicas, service times and limits. `tally compare --recovery` puts different systems side by side.");
-            return (Exit::Inconclusive, None);
-        }
-    };
+    let note = "Nothing was compared: arms must share workload, phases, faults, bounds, replicas, service times and limits. `tally compare --recovery` puts different systems side by side.";
+    let compared = Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports);
+    let mut comparison = compared.map_err(|unfair| {
+        let error = |problem| CommandError::inconclusive(problem).context("not comparable");
+        CommandError::Several(unfair.problems.into_iter().map(error).collect()).with_note(note)
+    })?;
     comparison.apply_gates(gates, &gathered.arms, &registry().reports);
     let verdict = super::decision::verdict(&comparison, trials);
     comparison.verdict = verdict.map(|exit| ComparisonVerdict {
@@ -56,10 +74,7 @@ pub fn present(
     match custom_renderer.map(|render| render(&comparison, &gathered.arms, options)) {
         None => output.line(&comparison_text(&comparison, &gathered.arms, options)),
         Some(Ok(text)) => output.line(&text),
-        Some(Err(error)) => {
-            output.error(&error.to_string(), None);
-            return (Exit::Bug, Some(comparison));
-        }
+        Some(Err(error)) => return Ok((output.report(CommandError::bug(error)), comparison)),
     }
 
     let exit = match store_documents(&comparison, &gathered.arms, directory) {
@@ -72,16 +87,10 @@ pub fn present(
             }
             Exit::Pass
         }
-        Err(problem) => {
-            output.error(&problem, None);
-            Exit::Environment
-        }
+        Err(error) => output.report(CommandError::environment(error)),
     };
 
-    (
-        verdict.map_or(exit, |verdict| verdict.worse(exit)),
-        Some(comparison),
-    )
+    Ok((verdict.map_or(exit, |verdict| verdict.worse(exit)), comparison))
 }
 
 /// Prints the document that `write` writes, and stores it in `directory` as `page_name`, as text, and as the JSON of `results`.
@@ -95,7 +104,7 @@ pub fn publish(
 ) -> Exit {
     let options = registry().report_options();
     output.line(&to_text(options.color(output.is_colored()), &write));
-    let store = || -> Result<(), Box<dyn std::error::Error>> {
+    let store = || -> Result<(), DocumentError> {
         let json = serde_json::to_string_pretty(results)? + "\n";
         let documents = [
             (page_name, to_html(title, &write)?),
@@ -104,9 +113,8 @@ pub fn publish(
         ];
         Ok(write_documents(directory, &documents)?)
     };
-    if let Err(problem) = store() {
-        output.error(&problem.to_string(), None);
-        return Exit::Environment;
+    if let Err(error) = store() {
+        return output.report(CommandError::environment(error));
     }
     output.line(&format!("report: {}", directory.join(page_name).display()));
     Exit::Pass
@@ -122,11 +130,11 @@ pub fn present_recovery(
     link_runs(&mut gathered.arms, directory);
     let comparison = RecoveryComparison::of(&gathered.arms);
     if comparison.faults.is_empty() {
-        output.error(
-            "none of these runs has a fault",
-            Some("leave out --recovery to compare their latency"),
+        let help = "leave out --recovery to compare their latency";
+        return (
+            output.report(CommandError::refusal("none of these runs has a fault", help)),
+            None,
         );
-        return (Exit::BadInput, None);
     }
     let exit = publish(
         &comparison.title,
@@ -141,7 +149,7 @@ pub fn present_recovery(
 
 fn note_left_out(gathered: &Gathered, output: &Output) {
     for missing in &gathered.left_out {
-        output.note(&format!("left out: {}: {}", missing.wanted, missing.problem));
+        output.note(&format!("left out: {missing}"));
     }
 }
 
@@ -155,33 +163,29 @@ fn link_runs(arms: &mut [Arm], directory: &Path) {
 ///
 /// # Errors
 /// Unless every trial can be read and the files written.
-pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Arm>), String> {
-    let describe = |missing: &[Missing]| {
-        let descriptions = missing
-            .iter()
-            .map(|trial| format!("{}: {}", trial.wanted, trial.problem));
-        descriptions.collect::<Vec<_>>().join("; ")
-    };
-    let mut gathered =
-        gather(root, &[directory.display().to_string()]).map_err(|missing| describe(&missing))?;
+pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Arm>), DocumentError> {
+    let mut gathered = gather(root, &[directory.display().to_string()]).map_err(DocumentError::Missing)?;
     if !gathered.left_out.is_empty() {
-        return Err(describe(&gathered.left_out));
+        return Err(DocumentError::Missing(gathered.left_out));
     }
     link_runs(&mut gathered.arms, directory);
-    let comparison = Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports)
-        .map_err(|unfair| unfair.to_string())?;
+    let comparison = Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports)?;
     store_documents(&comparison, &gathered.arms, directory)?;
     Ok((comparison, gathered.arms))
 }
 
 /// Stores the page, the JSON and the text, and returns the path of the page.
-fn store_documents(comparison: &Comparison, arms: &[Arm], directory: &Path) -> Result<PathBuf, String> {
+fn store_documents(
+    comparison: &Comparison,
+    arms: &[Arm],
+    directory: &Path,
+) -> Result<PathBuf, DocumentError> {
     let options = registry().report_options();
-    let page = comparison_html(comparison, arms, options).map_err(|error| error.to_string())?;
-    let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
+    let page = comparison_html(comparison, arms, options)?;
+    let json = serde_json::to_string_pretty(comparison)?;
     let text = comparison_text(comparison, arms, options);
     let documents = [(PAGE, page), ("results.json", json + "\n"), ("summary.txt", text)];
-    write_documents(directory, &documents).map_err(|error| error.to_string())?;
+    write_documents(directory, &documents)?;
     Ok(directory.join(PAGE))
 }
 
@@ -219,18 +223,19 @@ pub fn conclude(
     output: &Output,
 ) -> (Exit, Option<Comparison>) {
     let name = directory.display().to_string();
-    match gather(root, &[name]) {
+    let presented = match gather(root, &[name]) {
         Ok(gathered) if gathered.arms.is_empty() => {
             output.note("no trial has results, so there is nothing to compare");
-            (Exit::Inconclusive, None)
+            return (Exit::Inconclusive, None);
         }
         Ok(gathered) => present(gathered, directory, gates, Some(trials), None, output),
-        Err(problems) => {
-            for missing in problems {
-                output.error(&format!("{}: {}", missing.wanted, missing.problem), None);
-            }
-            (Exit::Environment, None)
-        }
+        Err(missing) => Err(CommandError::Several(
+            missing.into_iter().map(CommandError::environment).collect(),
+        )),
+    };
+    match presented {
+        Ok((exit, comparison)) => (exit, Some(comparison)),
+        Err(error) => (output.report(error), None),
     }
 }
 

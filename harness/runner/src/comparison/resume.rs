@@ -59,10 +59,11 @@ pub fn resume_all(
             "process {} is still writing {}",
             stored.record().writer.0,
             stored.directory().display()
-        )),
+        )
+        .into()),
         Some(stored) => {
             let kept = trials_to_keep(&stored);
-            ComparisonWriter::resume(stored, kept, plan.pair_count()).map_err(|error| error.to_string())
+            ComparisonWriter::resume(stored, kept, plan.pair_count()).map_err(Into::into)
         }
     };
     let fail_fast = false;

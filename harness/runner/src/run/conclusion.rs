@@ -9,13 +9,14 @@ use tally_reports::{Claim, Reason, RunReport, TrialReport, Warning, WarningCode}
 use tally_secrets::gate::Content;
 
 use super::assess::Judgement;
+use super::failure::not_recorded;
 use super::nagle::held_back;
 use super::report_data::{environment_lines, keep_worse_result, not_run};
 use super::repro;
 use super::sentence::sentence;
 use super::settings::Settings;
 use super::unready::failed_at_first;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// The outcomes of all trials of a run.
 pub(super) struct Trials {
@@ -65,7 +66,7 @@ pub(super) fn conclude(
         None => written,
         Some(Ok(page)) => written.and_then(|()| run.write_text(Document::Report, &page)),
         Some(Err(error)) => {
-            output.error(&format!("the page was not made: {error}"), None);
+            let _verdict_stands = output.report(CommandError::bug(error).context("the page was not made"));
             written
         }
     };
@@ -80,11 +81,7 @@ pub(super) fn conclude(
         RunWriter::mark_unfinished(&directory, &error);
         // The page that the first hint names may be missing. It can be made once there is room.
         report.next = vec![format!("tally report {}", report.run_id)];
-        output.error(
-            &format!("the run was not fully recorded: {error}"),
-            error.remedy(),
-        );
-        exit = exit.worse(Exit::Environment);
+        exit = exit.worse(output.report(not_recorded("the run was not fully recorded", error)));
     }
 
     Finished {

@@ -7,13 +7,13 @@ use tally_config::{COPIES, Experiment, Plan};
 use tally_history::{Document, Environment, RunStart, RunWriter, keep_data};
 
 use super::conclusion::{Finished, Trials, conclude};
-use super::failure::exit_of;
+use super::failure::{exit_of, no_place_for_runs};
 use super::interrupt::Interrupt;
 use super::repeat::of_trial;
 use super::repro;
 use super::settings::Settings;
 use super::trial::TrialRun;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 
 /// Runs every trial and writes a run directory with the verdict.
 pub fn execute(
@@ -27,8 +27,7 @@ pub fn execute(
     // Checked before the run folder is created, or a refused run would become the latest one.
     if let Err(problem) = launcher.check(experiment) {
         tally_load::register_secrets(experiment, &settings.runs_dir);
-        output.error(&problem, None);
-        return Finished::without_run(Exit::BadInput);
+        return Finished::without_run(output.report(CommandError::bad_input(problem)));
     }
 
     let credential_variables = launcher.register_secrets(experiment, &settings.runs_dir);
@@ -45,8 +44,7 @@ pub fn execute(
     if let Err(problem) = launcher.check_inputs(experiment, &plan)
         && exit_of(&problem) == Exit::BadInput
     {
-        output.error(&problem.to_string(), None);
-        return Finished::without_run(Exit::BadInput);
+        return Finished::without_run(output.report(CommandError::bad_input(problem)));
     }
 
     let mut progress = output.progress();
@@ -60,10 +58,7 @@ pub fn execute(
     ));
     let run = match create_run_directory(source, experiment, &plan, settings) {
         Ok(run) => run,
-        Err(problem) => {
-            output.error(&problem, Some("choose another place with --runs-dir"));
-            return Finished::without_run(Exit::Environment);
-        }
+        Err(cause) => return Finished::without_run(output.report(no_place_for_runs(cause))),
     };
 
     let mut judgements = Vec::new();
@@ -91,8 +86,11 @@ pub fn execute(
                 judgements.push(judgement);
             }
             Err((trial_exit, problem)) => {
-                output.error(&problem, None);
-                exit = exit.worse(trial_exit);
+                let error = CommandError::Stopped {
+                    exit: trial_exit,
+                    message: problem.clone(),
+                };
+                exit = exit.worse(output.report(error));
                 problems.push((number, problem));
             }
         }
@@ -124,7 +122,7 @@ fn create_run_directory(
     experiment: &Experiment,
     plan: &Plan,
     settings: &Settings,
-) -> Result<RunWriter, String> {
+) -> Result<RunWriter, Cause> {
     let launcher = settings.launcher(experiment);
     let start = RunStart {
         seed: experiment.seed,
@@ -147,37 +145,33 @@ fn create_run_directory(
         experiment,
         plan,
         environment,
-    );
-    let written = run.and_then(|run| {
-        let run = run.with_plugins(crate::registry().history.plugins());
-        let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
-        run.write_text(Document::Repro, &script)?;
-        run.write_json(Document::Footprint, &settings.footprint(experiment))?;
-        if let Some(service) = experiment.requested_service() {
-            let named = service
-                .files()
-                .map(|file| (service.file(file), launcher.may_hold_secrets(service, file)));
-            let of_rows = tally_load::files_of_rows(service)
-                .into_iter()
-                .map(|path| (path, false));
-            // Several loads may name one file. A pipe must not be read here.
-            let files: BTreeMap<_, _> = named.chain(of_rows).filter(|(path, _)| path.is_file()).collect();
-            let (mut copied, mut originals) = (Vec::new(), Vec::new());
-            for (path, may_hold_secrets) in files {
-                if may_hold_secrets || tally_load::holds_secrets(service, &path) {
-                    originals.push(std::path::absolute(&path).unwrap_or(path).display().to_string());
-                } else {
-                    copied.push(path);
-                }
-            }
-            run.copy_files(COPIES, copied.into_iter())?;
-            if !originals.is_empty() {
-                run.write_json(Document::Originals, &originals)?;
+    )?
+    .with_plugins(crate::registry().history.plugins());
+    let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
+    run.write_text(Document::Repro, &script)?;
+    run.write_json(Document::Footprint, &settings.footprint(experiment))?;
+    if let Some(service) = experiment.requested_service() {
+        let named = service
+            .files()
+            .map(|file| (service.file(file), launcher.may_hold_secrets(service, file)));
+        let of_rows = tally_load::files_of_rows(service)
+            .into_iter()
+            .map(|path| (path, false));
+        // Several loads may name one file. A pipe must not be read here.
+        let files: BTreeMap<_, _> = named.chain(of_rows).filter(|(path, _)| path.is_file()).collect();
+        let (mut copied, mut originals) = (Vec::new(), Vec::new());
+        for (path, may_hold_secrets) in files {
+            if may_hold_secrets || tally_load::holds_secrets(service, &path) {
+                originals.push(std::path::absolute(&path).unwrap_or(path).display().to_string());
+            } else {
+                copied.push(path);
             }
         }
-        Ok(run)
-    });
-    let run = written.map_err(|error| error.to_string())?;
+        run.copy_files(COPIES, copied.into_iter())?;
+        if !originals.is_empty() {
+            run.write_json(Document::Originals, &originals)?;
+        }
+    }
 
     if let Some(service) = experiment.service() {
         let copies_directory = run.directory().join(COPIES);

@@ -1,20 +1,31 @@
-//! A trial that could not be finished: the cause, and the exit code that follows.
+//! A run or trial that could not be finished: the cause, and the exit code that follows.
 
 use std::path::Path;
 
 use tally_clients::LoadError;
 use tally_config::Plan;
-use tally_history::TrialReader;
+use tally_history::{HistoryError, TrialReader};
 use tally_trial::TrialError;
 
 use super::checking::check_options;
 use super::claims::{Extent, of_checkers};
 use super::report_data::check_line;
 use super::verdict::verdict;
-use tally_output::Exit;
+use tally_output::{Cause, CommandError, Exit};
 
 /// An exit code and its error message.
 pub(super) type Failure = (Exit, String);
+
+/// The error for a folder that cannot be made below `--runs-dir`.
+pub fn no_place_for_runs(cause: impl Into<Cause>) -> CommandError {
+    CommandError::environment(cause).with_help("choose another place with --runs-dir")
+}
+
+/// The error for a record that was begun and cannot be completed. `what` opens its message.
+pub(crate) fn not_recorded(what: &str, error: HistoryError) -> CommandError {
+    let help = error.remedy();
+    CommandError::environment(error).context(what).with_help(help)
+}
 
 /// The exit code for a problem, regardless of what was recorded.
 pub(super) const fn exit_of(problem: &TrialError) -> Exit {

@@ -5,10 +5,10 @@
 
 use tally_config::Experiment;
 use tally_model::{Protocol, Scaler};
-use tally_output::Output;
+use tally_output::{CommandError, Output};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
-use tally_runner::comparison::{Arm, ArmError};
+use tally_runner::comparison::Arm;
 
 /// A named baseline that is not a scaler.
 struct Baseline {
@@ -69,14 +69,14 @@ const BASELINES: [Baseline; 4] = [
 
 /// `hpa` changes the scaler, `whole` and other baselines change several values, `protocol=none` changes that value,
 /// `sim` runs the arm in virtual time, and `+` joins several. The values are checked later, with the experiment.
-pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, ArmError> {
+pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, CommandError> {
     let label = text.trim().to_owned();
     if label.is_empty() || label.chars().count() > Arm::MAX_LABEL {
         let help = format!(
             "write names of 1 to {} characters, separated by commas: `--against hpa,fixed-4`",
             Arm::MAX_LABEL
         );
-        return Err(ArmError::new(
+        return Err(CommandError::refusal(
             format!("`{}` is not an arm", label.escape_debug()),
             help,
         ));
@@ -148,12 +148,12 @@ fn baseline(name: &str) -> Option<&'static Baseline> {
 
 impl Baseline {
     /// Rejects an arm that cannot run on `target`.
-    fn check_target(&self, target: &str) -> Result<(), ArmError> {
+    fn check_target(&self, target: &str) -> Result<(), CommandError> {
         match self.cluster {
             Some(ClusterRequirement {
                 description,
                 alternative,
-            }) if !matches!(target, "kind" | "kube") => Err(ArmError::new(
+            }) if !matches!(target, "kind" | "kube") => Err(CommandError::refusal(
                 format!(
                     "arm `{}` is {description} and needs a cluster; the target is `{target}`",
                     self.name
@@ -212,7 +212,7 @@ mod tests {
     fn parse(list: &str, target: &str) -> Result<Vec<Arm>, Vec<String>> {
         let list: Vec<String> = list.split(',').map(str::to_owned).collect();
         let messages =
-            |problems: Vec<ArmError>| problems.into_iter().map(|problem| problem.message).collect();
+            |problems: Vec<CommandError>| problems.into_iter().map(|problem| problem.to_string()).collect();
         Arm::parse_all(&list, &experiment_with(PLATFORM), &|text| {
             super::parse(text, target)
         })

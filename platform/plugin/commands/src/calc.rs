@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tally_expression::{Call, quote};
+use tally_expression::{Call, Expression, quote};
 use tally_local::{Options, Platform};
 use tally_model::{CertifiedTask, Instant, Job, Outcome, PlatformConfig};
 
 use crate::args::Calc;
 use crate::gateway::Refusal;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 use tally_platform_target::gateway::{Client, Submission};
 use tally_platform_target::{Local, wait_until_ready};
 use tally_runner::run::Interrupt;
@@ -51,24 +51,21 @@ struct AnswerError {
 }
 
 /// Computes the expression on the running platform, or on one started for it.
-pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
+pub(crate) fn run(args: &Calc, output: &Output) -> Result<Exit, CommandError> {
     // The argument is a bare expression, or has the form `"expression": 3 + 5`.
     let text = match tally_expression::parse_report_form(&args.expression) {
         Ok(text) => text,
         Err(diagnostic) if args.expression.trim_start().starts_with('"') => {
-            output.diagnostics("expression", &args.expression, &[diagnostic]);
-            return Exit::BadInput;
+            return Err(CommandError::invalid(
+                "expression",
+                &args.expression,
+                vec![diagnostic],
+            ));
         }
         Err(_) => &args.expression,
     };
 
-    let expression = match tally_expression::parse_with_calls(text) {
-        Ok(expression) => expression,
-        Err(error) => {
-            output.diagnostics("expression", text, &error.diagnostics);
-            return Exit::BadInput;
-        }
-    };
+    let expression = parse_expression(text)?;
     let running_gateway = if args.reference {
         None
     } else {
@@ -79,38 +76,35 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
     {
         let help =
             format!("run `tally up` and `tally deploy {name} MODULE` first, and do not use --reference");
-        output.error(&format!("only a running platform can call `{name}`"), Some(&help));
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("only a running platform can call `{name}`"),
+            help,
+        ));
     }
 
     if args.reference {
         let outcome = expression.evaluate();
         output.line(&outcome.to_string());
         output.document(&json!({ "outcome": outcome, "certified": false }));
-        return exit_of(&outcome);
+        return Ok(exit_of(&outcome));
     }
-    let (address, temporary_platform) = match running_gateway {
+    // A temporary platform runs until this function returns.
+    let (address, _temporary_platform) = match running_gateway {
         Some(address) => (address, None),
-        None => match start_temporary_platform(output) {
-            Ok(started) => (started.platform.state().http, Some(started)),
-            Err(problem) => {
-                output.error(&problem, None);
-                return Exit::Setup;
-            }
-        },
-    };
-    let exit = match submit_and_wait(address, text, answer_timeout(args.wait)) {
-        Ok(mut answer) => {
-            answer["expression"] = json!(text);
-            print_answer(&answer, args, output)
-        }
-        Err((exit, problem)) => {
-            output.error(&problem, None);
-            exit
+        None => {
+            let started = start_temporary_platform(output).map_err(CommandError::setup)?;
+            (started.platform.state().http, Some(started))
         }
     };
-    drop(temporary_platform);
-    exit
+    let mut answer = submit_and_wait(address, text, answer_timeout(args.wait))?;
+    answer["expression"] = json!(text);
+    print_answer(&answer, args, output)
+}
+
+/// Parses an expression that the user gave, which may call functions.
+pub(crate) fn parse_expression(text: &str) -> Result<Expression, CommandError> {
+    tally_expression::parse_with_calls(text)
+        .map_err(|error| CommandError::invalid("expression", text, error.diagnostics))
 }
 
 /// A platform started for one expression, with its data directory.
@@ -120,11 +114,8 @@ struct TemporaryPlatform {
     _data_dir: tempfile::TempDir,
 }
 
-fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String> {
-    let dir = tempfile::Builder::new()
-        .prefix("tally-")
-        .tempdir()
-        .map_err(|error| error.to_string())?;
+fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, Cause> {
+    let dir = tempfile::Builder::new().prefix("tally-").tempdir()?;
     Interrupt::listen()
         .exit_on_first_signal()
         .remove_on_forced_exit(dir.path());
@@ -136,7 +127,7 @@ fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String
         timeout: START_TIMEOUT,
     };
     let progress = tally_trial::Foreground::new(output.progress());
-    let platform = Platform::start(&options).map_err(|error| error.to_string())?;
+    let platform = Platform::start(&options)?;
     wait_until_ready(
         &Local(platform.state().clone()),
         &options.platform,
@@ -149,11 +140,7 @@ fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String
     })
 }
 
-fn submit_and_wait(
-    address: SocketAddr,
-    expression: &str,
-    timeout: Duration,
-) -> Result<Value, (Exit, String)> {
+fn submit_and_wait(address: SocketAddr, expression: &str, timeout: Duration) -> Result<Value, CommandError> {
     let mut client = Client::new(address, Duration::from_secs(5));
     let key = format!("calc-{:032x}", rand::random::<u128>());
     let submission = Submission {
@@ -165,17 +152,17 @@ fn submit_and_wait(
     };
     let reply = client
         .submit(&submission, timeout)
-        .map_err(|error| (Exit::Fail, error.to_string()))?;
+        .map_err(CommandError::failed)?;
     if reply.status == 400
         && let Some(refusal) = Refusal::from_body(&reply.body)
     {
-        return Err((Exit::BadInput, refusal.message));
+        return Err(CommandError::bad_input(refusal.message));
     }
 
     let body: Value = serde_json::from_slice(&reply.body).unwrap_or(Value::Null);
     let Accepted { id } = Accepted::deserialize(&body)
-        .map_err(|_| (Exit::Fail, format!("not accepted ({}): {body}", reply.status)))?;
-    await_answer(address, &id, timeout).map_err(|problem| (Exit::Fail, problem))
+        .map_err(|_| CommandError::failed(format!("not accepted ({}): {body}", reply.status)))?;
+    await_answer(address, &id, timeout).map_err(CommandError::failed)
 }
 
 /// The timeout for `--wait`, capped at 136 years so that its deadline does not overflow the clock.
@@ -214,15 +201,11 @@ fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Valu
 }
 
 /// `--json` passes on the whole `document`, with whatever keys the release of the running platform has.
-fn print_answer(document: &Value, args: &Calc, output: &Output) -> Exit {
-    let answer = match Answer::deserialize(document) {
-        Ok(answer) => answer,
-        Err(error) => {
-            output.document(document);
-            output.error(&format!("the gateway's answer cannot be read: {error}"), None);
-            return Exit::Bug;
-        }
-    };
+fn print_answer(document: &Value, args: &Calc, output: &Output) -> Result<Exit, CommandError> {
+    let answer = Answer::deserialize(document).map_err(|error| {
+        output.document(document);
+        CommandError::bug(error).context("the gateway's answer cannot be read")
+    })?;
 
     output.text(answer.value.as_deref().unwrap_or(&answer.outcome));
     if let Some(detail) = answer.error.and_then(|error| error.message) {
@@ -232,13 +215,8 @@ fn print_answer(document: &Value, args: &Calc, output: &Output) -> Exit {
         print_trace(&answer.tasks, output);
     }
     output.document(document);
-    match Outcome::try_from(answer.outcome) {
-        Ok(outcome) => exit_of(&outcome),
-        Err(problem) => {
-            output.error(&problem, None);
-            Exit::Bug
-        }
-    }
+    let outcome = Outcome::try_from(answer.outcome).map_err(CommandError::bug)?;
+    Ok(exit_of(&outcome))
 }
 
 /// An error such as a division by zero is a valid answer, but the command fails because it has no value to print.

@@ -10,7 +10,7 @@ use serde_json::json;
 use tally_commands::run::parse_overrides;
 use tally_commands::{Global, load};
 use tally_config::{Experiment, Plan};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
 use tally_reports::unit;
@@ -27,9 +27,9 @@ const MAX_SEEDS: u64 = 100;
 /// The relative error up to which a calibration passes.
 const TOLERANCE: f64 = 0.25;
 
-/// Measures, fits and stores. An error has been reported already.
-pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, Exit> {
-    let overrides = parse_overrides(&args.set, output).ok_or(Exit::BadInput)?;
+/// Measures, fits and stores.
+pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, CommandError> {
+    let overrides = parse_overrides(&args.set)?;
     let experiments = read_experiments(args, &overrides, output)?;
     let settings = Settings {
         changes: set_flags(&overrides),
@@ -45,12 +45,14 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         held_out.extend(held_out_runs);
     }
 
-    let report_failure = |problem: String| {
-        output.error(&problem, None);
+    let failure = |message: String| {
         if interrupt.is_set() {
-            Exit::Interrupted
+            CommandError::Stopped {
+                exit: Exit::Interrupted,
+                message,
+            }
         } else {
-            Exit::Environment
+            CommandError::environment(message)
         }
     };
 
@@ -68,13 +70,13 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
     });
     drop(progress);
 
-    let costs = costs.map_err(report_failure)?;
+    let costs = costs.map_err(failure)?;
     let calibration = Calibration {
         schema_version: Calibration::VERSION,
         costs,
-        predictions: predict(&held_out, costs).map_err(report_failure)?,
+        predictions: predict(&held_out, costs).map_err(failure)?,
     };
-    let path = calibration.store(&global.runs_dir).map_err(report_failure)?;
+    let path = calibration.store(&global.runs_dir).map_err(failure)?;
 
     for prediction in &calibration.predictions {
         output.line(&format!(
@@ -115,14 +117,13 @@ fn read_experiments(
     args: &Sim,
     overrides: &[(String, String)],
     output: &Output,
-) -> Result<Vec<Vec<(String, Experiment)>>, Exit> {
+) -> Result<Vec<Vec<(String, Experiment)>>, CommandError> {
     let seeds = args.seeds.unwrap_or(DEFAULT_SEEDS);
     if seeds > MAX_SEEDS {
-        output.error(
-            &format!("--calibrate takes at most {MAX_SEEDS} seeds"),
-            Some("each seed is two runs in real time"),
-        );
-        return Err(Exit::BadInput);
+        return Err(CommandError::refusal(
+            format!("--calibrate takes at most {MAX_SEEDS} seeds"),
+            "each seed is two runs in real time",
+        ));
     }
     let defaults = DEFAULT_EXPERIMENTS.map(PathBuf::from);
     let files = if args.files.is_empty() {
@@ -132,13 +133,14 @@ fn read_experiments(
     };
     let load_trials = |file: &PathBuf| {
         let (_, experiment) = load(file, overrides, output)?;
-        unsupported::check_for_simulation([&experiment], output)?;
-        if let Some((problem, _)) = unsupported::refusals(&experiment, Location::Local).first() {
-            output.error(
-                &format!("{}: {problem}", experiment.name),
-                Some("--calibrate also runs it on local processes"),
-            );
-            return Err(Exit::BadInput);
+        unsupported::check_for_simulation([&experiment])?;
+        if let Some(refusal) = unsupported::refusals(&experiment, Location::Local)
+            .into_iter()
+            .next()
+        {
+            return Err(refusal
+                .context(&experiment.name)
+                .with_help("--calibrate also runs it on local processes"));
         }
         let load_trial = |index| {
             let single_trial = [("seed", experiment.seed.wrapping_add(index)), ("trials", 1)]
@@ -157,7 +159,7 @@ fn measure(
     settings: &Settings,
     interrupt: Interrupt,
     output: &Output,
-) -> Result<[Vec<Measured>; 2], Exit> {
+) -> Result<[Vec<Measured>; 2], CommandError> {
     let mut training: Vec<Measured> = Vec::new();
     let mut held_out: Vec<Measured> = Vec::new();
     for (number, (source, experiment)) in (1..).zip(trials) {
@@ -169,7 +171,7 @@ fn measure(
         let finished = execute(source, experiment, settings, interrupt, output);
         if !matches!(finished.exit, Exit::Pass | Exit::Fail | Exit::Inconclusive) {
             tally_commands::run::print_finished(&finished, output);
-            return Err(finished.exit);
+            return Err(CommandError::Reported(finished.exit));
         }
         // The empty name selects the window `always`.
         let latency = finished
@@ -192,11 +194,10 @@ fn measure(
         }
     }
     if held_out.is_empty() {
-        output.error(
+        return Err(CommandError::inconclusive(
             "fewer than two local runs were valid, so nothing was calibrated",
-            Some("run it on an idle machine, or with more --seeds"),
-        );
-        return Err(Exit::Inconclusive);
+        )
+        .with_help("run it on an idle machine, or with more --seeds"));
     }
     Ok([training, held_out])
 }

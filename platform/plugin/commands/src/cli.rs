@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Arg, ArgMatches, Args, FromArgMatches, Subcommand, value_parser};
 use tally_commands::unused_flags::Rule;
 use tally_commands::{CommandPlugin, Global};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::deploy::Bundle;
 
 use crate::args::{
@@ -103,13 +103,13 @@ impl CommandPlugin for PlatformCommands {
         matches: &ArgMatches,
         global: &Global,
         output: &Output,
-    ) -> Result<Option<Exit>, clap::Error> {
+    ) -> Result<Option<Exit>, CommandError> {
         let bundle = self.bundle;
         let Some((name, flags)) = matches.subcommand() else {
             return Ok(None);
         };
         // `Ok(None)` leaves the command to the harness, as for `explain` without `--expr`.
-        Ok(Some(match name {
+        let exit = match name {
             "run" => {
                 let harness_flags = parse_args(flags)?;
                 let platform_flags = parse_args(flags)?;
@@ -121,15 +121,14 @@ impl CommandPlugin for PlatformCommands {
             "hpa-replay" => {
                 tally_commands::hpa_replay::run(&parse_args(flags)?, hpa_replay::replay, global, output)
             }
-            "serve" => serve::run(&parse_args(flags)?),
+            "serve" => Ok(serve::run(&parse_args(flags)?)),
             "explain" => {
-                return Ok(flags
-                    .get_one::<String>("expr")
-                    .map(|text| explain::run(text, output)));
+                let explain = |text: &String| explain::run(text, output);
+                return flags.get_one("expr").map(explain).transpose();
             }
             "init" => {
                 let write = |dir: &PathBuf| init::write_deploy(bundle, dir, flags.get_flag("force"), output);
-                return Ok(flags.get_one("deploy").map(write));
+                return flags.get_one("deploy").map(write).transpose();
             }
             "down" => match parse_args(flags)? {
                 Down { file: Some(file), .. } => tally_commands::restore(&file, output),
@@ -145,13 +144,14 @@ impl CommandPlugin for PlatformCommands {
                 Command::Status(args) => on_cluster::status(bundle, &args, output),
                 Command::Calc(args) => calc::run(&args, output),
                 Command::Verify(args) => verify::run(&args, output),
-                Command::Deploy(args) => functions::deploy(&args, output).unwrap_or_else(|exit| exit),
-                Command::Functions(args) => functions::run(&args, output).unwrap_or_else(|exit| exit),
+                Command::Deploy(args) => functions::deploy(&args, output),
+                Command::Functions(args) => functions::run(&args, output),
                 Command::Sim(args) => sim::run(&args, global, output),
                 Command::Replay(args) => replay::run(&args, global, output),
                 Command::Evaluate(args) => evaluate::run(bundle, &args, global, output),
             },
-        }))
+        };
+        exit.map(Some)
     }
 }
 

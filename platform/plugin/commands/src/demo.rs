@@ -12,7 +12,7 @@ use crate::args::Demo;
 use crate::launcher::Platform;
 use tally_commands::Entry;
 use tally_commands::Global;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::Location;
 use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
@@ -26,7 +26,7 @@ const DEBUG_BUILD_OVERRIDES: [(&str, &str); 4] = [
 ];
 
 /// Runs the demo experiment.
-pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     let mut overrides: Vec<(String, String)> = Vec::new();
     if cfg!(debug_assertions) {
         overrides.extend(DEBUG_BUILD_OVERRIDES.map(|(key, value)| (key.to_owned(), value.to_owned())));
@@ -38,13 +38,12 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
 
     // The demo is an ordinary experiment of the catalog.
     let text = catalog_entry("demo").map_or("", |entry| entry.source);
-    let experiment = match tally_config::parse_with(text, &overrides, &tally_runner::registry().format) {
-        Ok(experiment) => experiment,
-        Err(problems) => {
+    let experiment =
+        tally_config::parse_with(text, &overrides, &tally_runner::registry().format).map_err(|problems| {
+            // The text is Tally's own, so its mistakes are no bad input.
             output.diagnostics("demo", text, &problems);
-            return Exit::Bug;
-        }
-    };
+            CommandError::Reported(Exit::Bug)
+        })?;
 
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
     if cfg!(debug_assertions) {
@@ -76,7 +75,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         "directory": finished.directory, "report": finished.report,
     }));
     output.note("next: tally calc --trace '((3+5)*(4/2))'    tally run burst    tally init    tally explain");
-    finished.exit
+    Ok(finished.exit)
 }
 
 /// An answer of the run with its certificate, as an example.

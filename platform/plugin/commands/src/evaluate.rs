@@ -8,7 +8,7 @@ use crate::evaluation::{
     write_report_files,
 };
 use serde_json::{Value, json};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_reports::{Evaluation, EvaluationSection, Venue, evaluation_summary};
 use tally_platform_target::Location;
 use tally_platform_target::deploy::{Arm, Bundle, ClusterTarget};
@@ -16,16 +16,19 @@ use tally_runner::run::{Interrupt, Settings};
 
 use crate::args::Evaluate;
 use crate::launcher::Platform;
-use crate::on_cluster::{install_for_runs, print_cleanup_hint, selected_cluster};
+use crate::on_cluster::{cleanup_hint, install_for_runs, selected_cluster};
 use tally_commands::Global;
 
 /// Runs the trials that are still missing, then writes the report.
-pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(
+    bundle: Bundle,
+    args: &Evaluate,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
     let selected = select(&args.only);
-    if let Err(exit) = lost_node::check_selection(&selected, target, output) {
-        return exit;
-    }
+    lost_node::check_selection(&selected, target)?;
     let (topics, unavailable): (Vec<&Topic>, Vec<&Topic>) = selected
         .into_iter()
         .partition(|topic| topic.arms(venue_of(target)).is_some());
@@ -33,20 +36,14 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     if let Some(topic) = unavailable.first()
         && args.only.iter().any(|name| name == topic.name)
     {
-        output.error(
-            &format!("the topic `{}` needs a cluster", topic.name),
-            Some("add --target kind"),
-        );
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("the topic `{}` needs a cluster", topic.name),
+            "add --target kind",
+        ));
     }
 
-    let mut schedule = match Schedule::new(&topics, target, args.trials, &global.runs_dir) {
-        Ok(schedule) => schedule,
-        Err(problem) => {
-            output.error(&problem, None);
-            return Exit::Bug;
-        }
-    };
+    let mut schedule =
+        Schedule::new(&topics, target, args.trials, &global.runs_dir).map_err(CommandError::bug)?;
     let remaining = schedule.remaining();
     print_plan(&remaining, &schedule, output);
     if args.dry_run {
@@ -59,24 +56,17 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         output.document(
             &json!({ "dry_run": true, "topics": remaining.iter().map(topic_json).collect::<Value>() }),
         );
-        return Exit::Pass;
+        return Ok(Exit::Pass);
     }
     let output_dir = &out_flag(args).unwrap_or(schedule.root()).to_owned();
-    if let Err(exit) = check_output_dir(&topics, venue_of(target), output_dir, output) {
-        return exit;
-    }
-    if let Err(error) = std::fs::create_dir_all(output_dir) {
-        output.error(
-            &format!("{}: {error}", output_dir.display()),
-            Some("choose another place with --out"),
-        );
-        return Exit::Environment;
-    }
+    check_output_dir(&topics, venue_of(target), output_dir)?;
+    std::fs::create_dir_all(output_dir).map_err(|error| {
+        CommandError::environment(error)
+            .context(output_dir.display())
+            .with_help("choose another place with --out")
+    })?;
 
-    let cluster = match prepare_cluster(bundle, args, &mut schedule, output) {
-        Ok(cluster) => cluster,
-        Err(exit) => return exit,
-    };
+    let cluster = prepare_cluster(bundle, args, &mut schedule, output)?;
 
     // This launches the trials. `Arm::Own` is only a default: each arm gets a copy with its own value from `for_arm`.
     let platform = Platform {
@@ -90,19 +80,19 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     };
     let (exit, sections) = schedule.run(&settings, output_dir, Interrupt::listen(), output);
     if let Some(cluster) = &cluster {
-        print_cleanup_hint(cluster, output);
+        output.note(&cleanup_hint(cluster));
     }
     let Some(sections) = sections else {
         output.note("No report was written. The same command continues with the trials that are missing.");
         output.document(&json!({ "exit_code": exit.code(), "page": null }));
-        return exit;
+        return Ok(exit);
     };
     let evaluation = Evaluation {
         venue: venue_of(target),
         command: reproduction_command(args),
         sections,
     };
-    write_report(&evaluation, output_dir, exit, output)
+    Ok(write_report(&evaluation, output_dir, exit, output))
 }
 
 /// The directory that the user gave with `--out`.
@@ -116,7 +106,7 @@ fn prepare_cluster(
     args: &Evaluate,
     schedule: &mut Schedule,
     output: &Output,
-) -> Result<Option<ClusterTarget>, Exit> {
+) -> Result<Option<ClusterTarget>, CommandError> {
     let remaining = schedule.remaining();
     let unfinished = remaining
         .iter()
@@ -136,8 +126,8 @@ fn prepare_cluster(
     }
 
     if required.contains(&Arm::HighlyAvailable) {
-        let cluster = selected_cluster(bundle, &args.target, &args.cluster, output)?;
-        lost_node::check_cluster(&cluster, &reproduction_command(args), output)?;
+        let cluster = selected_cluster(bundle, &args.target, &args.cluster)?;
+        lost_node::check_cluster(&cluster, &reproduction_command(args))?;
     }
     let cluster = install_for_runs(bundle, &args.target, &args.cluster, &required, output)?;
     for (topic, arm) in optional {
@@ -177,10 +167,8 @@ fn write_report(evaluation: &Evaluation, output_dir: &Path, exit: Exit, output: 
     }
     let page = match write_report_files(evaluation, output_dir) {
         Ok(page) => page,
-        Err(problem) => {
-            output.error(&problem, None);
-            return exit.worse(Exit::Environment);
-        }
+        // The verdict of the trials may outrank this error.
+        Err(cause) => return exit.worse(output.report(CommandError::environment(cause))),
     };
     output.line(&format!(
         "report: {} (Markdown: README.md beside it)",

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use tally_commands::overwrite::{self, Kind};
 use tally_config::{Expectation, Metric, MetricRef};
 use tally_history::write_documents;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 use tally_platform_reports::{
     Evaluation, EvaluationSection, Recovery, Venue, evaluation_html, evaluation_markdown, evaluation_metrics,
 };
@@ -187,9 +187,9 @@ impl Schedule {
                     };
                     sections.push(section);
                 }
-                Err(problem) => {
-                    output.error(&format!("{}: {problem}", topic.name), None);
-                    return (worst.worse(Exit::Inconclusive), None);
+                Err(cause) => {
+                    let error = CommandError::inconclusive(cause).context(topic.name);
+                    return (worst.worse(output.report(error)), None);
                 }
             }
         }
@@ -203,7 +203,7 @@ impl Schedule {
         plan: &ComparisonPlan,
         directory: &Path,
         output_dir: &Path,
-    ) -> Result<EvaluationSection, String> {
+    ) -> Result<EvaluationSection, Cause> {
         let (mut comparison, arms) = write_comparison(&self.root, directory)?;
         // The evaluation's own metrics replace the general ones with the same key.
         for metric in evaluation_metrics(&arms, topic.metric_keys) {
@@ -295,8 +295,7 @@ pub(crate) fn check_output_dir(
     topics: &[&Topic],
     venue: Venue,
     output_dir: &Path,
-    output: &Output,
-) -> Result<(), Exit> {
+) -> Result<(), CommandError> {
     let charts = topics.iter().flat_map(|topic| {
         [
             (".svg", Kind::Chart),
@@ -311,21 +310,20 @@ pub(crate) fn check_output_dir(
         (REPORT_PAGE.to_owned(), Kind::Page),
     ];
     let files = charts.chain(documents);
-    overwrite::check_documents(files.map(|(name, kind)| (output_dir.join(name), kind)), output)?;
+    overwrite::check_documents(files.map(|(name, kind)| (output_dir.join(name), kind)))?;
 
     // A forgotten `--target` must not replace hours of measurements with a simulation.
     let earlier = std::fs::read_to_string(output_dir.join("README.md")).unwrap_or_default();
     if earlier.is_empty() || merge::has_title_of(venue, &earlier) {
         return Ok(());
     }
-    output.error(
-        &format!(
+    Err(CommandError::refusal(
+        format!(
             "{} has the report of another kind of target",
             output_dir.display()
         ),
-        Some("check --target, choose another place with --out, or remove that report"),
-    );
-    Err(Exit::BadInput)
+        "check --target, choose another place with --out, or remove that report",
+    ))
 }
 
 /// Writes the page, the Markdown and its charts; returns the path of the page. The Markdown keeps the other topics of an
@@ -333,22 +331,19 @@ pub(crate) fn check_output_dir(
 ///
 /// # Errors
 /// If a file cannot be written.
-pub(crate) fn write_report_files(evaluation: &Evaluation, output_dir: &Path) -> Result<PathBuf, String> {
-    let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
+pub(crate) fn write_report_files(evaluation: &Evaluation, output_dir: &Path) -> Result<PathBuf, Cause> {
+    let mut files = evaluation_markdown(evaluation)?;
     if let Some((name, text)) = files.iter_mut().find(|(name, _)| name == "README.md") {
         let path = output_dir.join(name);
         match std::fs::read_to_string(&path) {
             Ok(earlier) => *text = merge::keep_other_topics(text, &earlier),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(format!("{}: {error}", path.display())),
+            Err(error) => return Err(format!("{}: {error}", path.display()).into()),
         }
     }
-    files.push((
-        REPORT_PAGE.to_owned(),
-        evaluation_html(evaluation).map_err(|error| error.to_string())?,
-    ));
+    files.push((REPORT_PAGE.to_owned(), evaluation_html(evaluation)?));
     for (name, text) in files {
-        write_documents(output_dir, &[(&name, text)]).map_err(|error| error.to_string())?;
+        write_documents(output_dir, &[(&name, text)])?;
     }
     Ok(output_dir.join(REPORT_PAGE))
 }

@@ -3,17 +3,11 @@
 use serde_json::json;
 use tally_expression::Operand;
 use tally_model::Operation;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// Prints the tasks into which an expression is split.
-pub(crate) fn run(text: &str, output: &Output) -> Exit {
-    let expression = match tally_expression::parse_with_calls(text) {
-        Ok(expression) => expression,
-        Err(error) => {
-            output.diagnostics("expression", text, &error.diagnostics);
-            return Exit::BadInput;
-        }
-    };
+pub(crate) fn run(text: &str, output: &Output) -> Result<Exit, CommandError> {
+    let expression = crate::calc::parse_expression(text)?;
 
     let remarks = tally_expression::lint(&expression);
     if !output.is_json() {
@@ -74,5 +68,5 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
         })
         .collect();
     output.document(&json!({ "tasks": tasks, "answer": answer, "remarks": remarks }));
-    Exit::Pass
+    Ok(Exit::Pass)
 }

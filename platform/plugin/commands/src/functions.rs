@@ -7,7 +7,7 @@ use serde_json::json;
 use tally_history::utc_time;
 use tally_model::function::{Function, LogEntry, Variables};
 use tally_model::http::PATH_PREFIX;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_wasm::{Deployment, ReadError, read_function};
 
 use crate::args::{Deploy, Functions};
@@ -16,19 +16,18 @@ use crate::gateway;
 const NO_PLATFORM_HELP: &str = "start one with `tally up`, or name one with --gateway";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
-    let variables = read_variables(&args.env).map_err(|problem| {
-        output.error(&problem, None);
-        Exit::BadInput
-    })?;
+pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, CommandError> {
+    let variables = read_variables(&args.env).map_err(CommandError::bad_input)?;
     let module = read_with_progress(args, &variables, output).map_err(|error| {
-        output.error(&format!("{}: {error}", args.module.display()), None);
-        match error {
-            ReadError::MissingInterpreter(_) | ReadError::BadInterpreter { .. } => Exit::Environment,
-            _ => Exit::BadInput,
-        }
+        let error = match error {
+            ReadError::MissingInterpreter(_) | ReadError::BadInterpreter { .. } => {
+                CommandError::environment(error)
+            }
+            _ => CommandError::bad_input(error),
+        };
+        error.context(args.module.display())
     })?;
-    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
+    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP)?;
 
     let token = gateway::deploy_token(args.platform);
     let query = if args.http { "?http=true" } else { "" };
@@ -43,7 +42,7 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
     {
         reply = Ok(refusal);
     }
-    let function: Function = gateway::parse_reply(reply, output)?;
+    let function: Function = gateway::parse_reply(reply)?;
 
     output.line(&format!("{}@{}", function.name, function.version));
     output.document(&function);
@@ -125,28 +124,26 @@ fn note_dropped_settings(function: &Function, output: &Output) {
     }
 }
 
-pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, Exit> {
-    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
+pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, CommandError> {
+    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP)?;
     let mut send_with_token = |method: &str, path: String| {
         let token = gateway::deploy_token(args.platform);
         client.change_function(method, &format!("/v1/functions/{path}"), token.as_deref(), &[])
     };
 
     if let Some(name) = &args.remove {
-        let function: Function = gateway::parse_reply(send_with_token("DELETE", name.clone()), output)?;
+        let function: Function = gateway::parse_reply(send_with_token("DELETE", name.clone()))?;
         output.line(&format!("removed {name}"));
         output.document(&json!({ "removed": function }));
     } else if let Some(name) = &args.rollback {
-        let function: Function =
-            gateway::parse_reply(send_with_token("POST", format!("{name}/rollback")), output)?;
+        let function: Function = gateway::parse_reply(send_with_token("POST", format!("{name}/rollback")))?;
         output.line(&format!("{name}@{}", function.version));
         output.document(&function);
     } else if let Some(name) = &args.log {
-        let entries: Vec<LogEntry> =
-            gateway::parse_reply(send_with_token("POST", format!("{name}/log")), output)?;
+        let entries: Vec<LogEntry> = gateway::parse_reply(send_with_token("POST", format!("{name}/log")))?;
         print_log(&entries, output);
     } else {
-        let functions: Vec<Function> = gateway::parse_reply(client.get("/v1/functions"), output)?;
+        let functions: Vec<Function> = gateway::parse_reply(client.get("/v1/functions"))?;
         print_list(&functions, output);
     }
     Ok(Exit::Pass)

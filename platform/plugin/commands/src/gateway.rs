@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tally_local::{State, StateFile};
 use tally_model::function::TOKEN_VARIABLE;
-use tally_output::{Exit, Output};
+use tally_output::CommandError;
 use tally_platform_target::gateway::{Client, ClientError, Reply};
 
 use crate::args::GatewayArgs;
@@ -42,12 +42,10 @@ pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
         })
 }
 
-/// A client of that gateway. If there is none, it reports that with `help`.
-pub(crate) fn connect(args: GatewayArgs, help: &str, output: &Output) -> Result<Client, Exit> {
-    let Some(address) = find_address(args) else {
-        output.error("no platform is running", Some(help));
-        return Err(Exit::Setup);
-    };
+/// A client of that gateway. `help` is the remedy if there is none.
+pub(crate) fn connect(args: GatewayArgs, help: &str) -> Result<Client, CommandError> {
+    let address =
+        find_address(args).ok_or_else(|| CommandError::setup("no platform is running").with_help(help))?;
     Ok(Client::new(address, TIMEOUT))
 }
 
@@ -86,15 +84,9 @@ impl Refusal {
     }
 }
 
-/// The JSON body of a successful response. Anything else is reported.
-pub(crate) fn parse_reply<T: DeserializeOwned>(
-    reply: Result<Reply, ClientError>,
-    output: &Output,
-) -> Result<T, Exit> {
-    let reply = reply.map_err(|error| {
-        output.error(&error.to_string(), None);
-        Exit::Setup
-    })?;
+/// The JSON body of a successful response.
+pub(crate) fn parse_reply<T: DeserializeOwned>(reply: Result<Reply, ClientError>) -> Result<T, CommandError> {
+    let reply = reply.map_err(CommandError::setup)?;
     if reply.status < 300
         && let Ok(body) = serde_json::from_slice(&reply.body)
     {
@@ -103,13 +95,12 @@ pub(crate) fn parse_reply<T: DeserializeOwned>(
 
     let Some(refusal) = Refusal::from_body(&reply.body) else {
         let problem = format!("unexpected response with status {}", reply.status);
-        output.error(&problem, Some("is this the address of a Tally gateway?"));
-        return Err(Exit::Setup);
+        return Err(CommandError::setup(problem).with_help("is this the address of a Tally gateway?"));
     };
-    output.error(&refusal.message, refusal.help());
-    Err(if reply.status < 500 {
-        Exit::BadInput
+    let error = if reply.status < 500 {
+        CommandError::bad_input(refusal.message.as_str())
     } else {
-        Exit::Setup
-    })
+        CommandError::setup(refusal.message.as_str())
+    };
+    Err(error.with_help(refusal.help()))
 }

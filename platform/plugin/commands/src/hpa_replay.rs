@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader};
-use tally_output::Output;
+use tally_output::{CommandError, Output};
 use tally_platform_history::PlatformReader as _;
 use tally_platform_reports::{Agreement, LiveAutoscaler, compare_with_model};
 
@@ -13,17 +13,17 @@ pub(crate) fn replay(
     trial: &TrialReader,
     has_alternatives: bool,
     output: &Output,
-) -> Result<Option<Value>, String> {
-    let (lines, _) = trial.autoscalers().map_err(|error| error.to_string())?;
+) -> Result<Option<Value>, CommandError> {
+    let (lines, _) = trial.autoscalers().map_err(CommandError::bad_input)?;
     let autoscalers = compare_with_model(&lines);
     if autoscalers.is_empty() {
         return Ok(None);
     }
     if has_alternatives {
-        return Err(format!(
+        return Err(CommandError::bad_input(format!(
             "--manifest, --policy and --sync-period are for runs of a workload, and {} is of Tally's own platform",
             run.id()
-        ));
+        )));
     }
     for line in tally_platform_reports::hpa_text(&autoscalers) {
         output.line(&line);

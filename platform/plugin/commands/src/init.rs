@@ -3,11 +3,16 @@
 use std::path::Path;
 
 use serde_json::json;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::deploy::Bundle;
 
 /// Writes the copy of deploy/ embedded in this binary.
-pub(crate) fn write_deploy(bundle: Bundle, dir: &Path, force: bool, output: &Output) -> Exit {
+pub(crate) fn write_deploy(
+    bundle: Bundle,
+    dir: &Path,
+    force: bool,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     let names: Vec<&str> = bundle.files.iter().map(|(name, _)| *name).collect();
     let existing: Vec<_> = names.iter().filter(|name| dir.join(name).exists()).collect();
     // In any other directory, a file such as README.md is the user's own.
@@ -20,22 +25,20 @@ pub(crate) fn write_deploy(bundle: Bundle, dir: &Path, force: bool, output: &Out
         } else {
             "name a directory of their own for the manifests"
         };
-        output.error(
-            &format!("{} exists already", dir.join(first).display()),
-            Some(help),
-        );
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("{} exists already", dir.join(first).display()),
+            help,
+        ));
     }
     let dir_name = dir.display();
-    if let Err(error) = bundle.write(dir) {
-        output.error(&format!("{dir_name} cannot be written: {error}"), None);
-        return Exit::Environment;
-    }
+    bundle
+        .write(dir)
+        .map_err(|error| CommandError::unwritable(dir, error))?;
     output.line(&format!("wrote {} files to {dir_name}", names.len()));
     output.document(&json!({ "written": names }));
     output.note(&format!(
         "next: read {}; with TALLY_DEPLOY_DIR={dir_name}, tally applies these manifests",
         dir.join("README.md").display()
     ));
-    Exit::Pass
+    Ok(Exit::Pass)
 }

@@ -5,53 +5,33 @@ use tally_platform_cluster::{LOAD_NAMESPACE, Operator, PodSummary, SYSTEM_NAMESP
 
 use crate::args::{ClusterArgs, Down, Status, Up};
 use crate::cluster_state::ClusterState;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
-/// The cluster that the flags select, or the exit code after an error.
+/// The cluster that the flags select.
 pub(crate) fn selected_cluster(
     bundle: Bundle,
     target_name: &str,
     args: &ClusterArgs,
-    output: &Output,
-) -> Result<ClusterTarget, Exit> {
+) -> Result<ClusterTarget, CommandError> {
     let flags = Flags {
         context: args.context.clone(),
         gateway: args.gateway,
         any_context: args.any_context,
     };
-    match deploy::resolve(target_name, &flags, bundle) {
-        Ok(Some(target)) => Ok(target),
-        Ok(None) => {
-            let help = "there are local, kind and kube; `tally run` also has sim";
-            output.error(
-                &format!("there is no target `{target_name}` for this"),
-                Some(help),
-            );
-            Err(Exit::BadInput)
-        }
-        Err((problem, help)) => {
-            output.error(&problem, Some(help));
-            Err(Exit::BadInput)
-        }
-    }
+    let target = deploy::resolve(target_name, &flags, bundle)
+        .map_err(|(problem, help)| CommandError::refusal(problem, help))?;
+    let help = "there are local, kind and kube; `tally run` also has sim";
+    target.ok_or_else(|| CommandError::refusal(format!("there is no target `{target_name}` for this"), help))
 }
 
 /// Creates or reuses the cluster, applies deploy/, and waits until the platform responds.
-pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
-    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
-        Ok(target) => target,
-        Err(exit) => return exit,
-    };
-    let platform = match crate::up::platform_config(args, output) {
-        Ok(platform) => platform,
-        Err(exit) => return exit,
-    };
+pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Result<Exit, CommandError> {
+    let target = selected_cluster(bundle, &args.target, &args.cluster)?;
+    let platform = crate::up::platform_config(args, output)?;
     let rebuild = true;
-    if !args.no_build
-        && let Err(exit) = require_image(&target, rebuild, output)
-    {
-        return exit;
+    if !args.no_build {
+        require_image(&target, rebuild)?;
     }
     let progress = tally_trial::Foreground::new(output.progress());
     let started = deploy::reach(&target, &[], &progress)
@@ -63,36 +43,31 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
             deploy::claim_for_user(&target).map(|()| started)
         });
     drop(progress);
-    match started {
-        Ok(platform) => {
-            let state = ClusterState {
-                context: target.context.clone(),
-                http: platform.gateway(),
-                cluster: platform.id().to_owned(),
-                deploy_token: platform.deploy_token().to_owned(),
-            };
-            if let Err(error) = state.save() {
-                output.note(&format!(
-                    "other commands need --gateway, because the address was not saved: {error}"
-                ));
-            }
-
-            output.line(&format!("http://{}", platform.gateway()));
-            output.document(
-                &json!({ "http": platform.gateway(), "context": target.context, "cluster": platform.id() }),
-            );
-            output.note(&format!("stop it with: {}", target.down_command()));
-            Exit::Pass
-        }
-        Err(problem) => {
-            let help = format!(
-                "`kubectl --context {} get pods -A` shows what runs",
-                target.context
-            );
-            output.error(&problem, Some(&help));
-            Exit::Setup
-        }
+    let platform = started.map_err(|error| {
+        let help = format!(
+            "`kubectl --context {} get pods -A` shows what runs",
+            target.context
+        );
+        CommandError::setup(error).with_help(help.as_str())
+    })?;
+    let state = ClusterState {
+        context: target.context.clone(),
+        http: platform.gateway(),
+        cluster: platform.id().to_owned(),
+        deploy_token: platform.deploy_token().to_owned(),
+    };
+    if let Err(error) = state.save() {
+        output.note(&format!(
+            "other commands need --gateway, because the address was not saved: {error}"
+        ));
     }
+
+    output.line(&format!("http://{}", platform.gateway()));
+    output.document(
+        &json!({ "http": platform.gateway(), "context": target.context, "cluster": platform.id() }),
+    );
+    output.note(&format!("stop it with: {}", target.down_command()));
+    Ok(Exit::Pass)
 }
 
 /// Prepares the cluster and the platform's objects for running experiments with these arms.
@@ -102,63 +77,45 @@ pub(crate) fn install_for_runs(
     cluster: &ClusterArgs,
     arms: &[Arm],
     output: &Output,
-) -> Result<ClusterTarget, Exit> {
-    let target = selected_cluster(bundle, target_name, cluster, output)?;
+) -> Result<ClusterTarget, CommandError> {
+    let target = selected_cluster(bundle, target_name, cluster)?;
     // Runs reuse the installed images, and build them only if they are missing or outdated.
     let rebuild = false;
     let build = true;
-    require_image(&target, rebuild, output)?;
+    require_image(&target, rebuild)?;
     let progress = tally_trial::Foreground::new(output.progress());
-    let reached = deploy::reach(&target, arms, &progress);
-    if reached.is_ok()
-        && let Err(problem) = deploy::require_disposable(&target)
-    {
-        drop(progress);
-        output.error(&problem, None);
-        return Err(Exit::Environment);
-    }
-    let installed = reached.and_then(|()| install(&target, arms, rebuild, build, &progress));
-    drop(progress);
-    if let Err(problem) = installed {
-        let exit = report_error(&problem, Exit::Environment, output);
-        print_cleanup_hint(&target, output);
-        return Err(exit);
-    }
+    let failure = |error| needs_doctor(CommandError::environment(error)).with_note(cleanup_hint(&target));
+    deploy::reach(&target, arms, &progress).map_err(failure)?;
+    deploy::require_disposable(&target).map_err(CommandError::environment)?;
+    install(&target, arms, rebuild, build, &progress).map_err(failure)?;
     Ok(target)
 }
 
 /// Refuses, before anything is created, if there is no way to make the pods' image.
-fn require_image(target: &ClusterTarget, rebuild: bool, output: &Output) -> Result<(), Exit> {
-    match deploy::can_make_image(target, rebuild) {
-        Ok(true) => return Ok(()),
-        Ok(false) => output.error(
-            "this tally cannot run in pods: it was built without the clients of SQS and etcd",
-            Some(deploy::INSTALL_WITH_ROLES),
-        ),
-        Err(problem) => output.error(&problem, None),
+fn require_image(target: &ClusterTarget, rebuild: bool) -> Result<(), CommandError> {
+    if deploy::can_make_image(target, rebuild).map_err(CommandError::environment)? {
+        return Ok(());
     }
-    Err(Exit::Environment)
+    let problem = "this tally cannot run in pods: it was built without the clients of SQS and etcd";
+    Err(CommandError::environment(problem).with_help(deploy::INSTALL_WITH_ROLES))
 }
 
-/// Prints how to remove what stays on the cluster.
-pub(crate) fn print_cleanup_hint(target: &ClusterTarget, output: &Output) {
+/// How to remove what stays on the cluster.
+pub(crate) fn cleanup_hint(target: &ClusterTarget) -> String {
     let down = target.down_command();
     if target.kind_cluster.is_none() {
-        return output.note(&format!("to remove the platform: {down}"));
+        return format!("to remove the platform: {down}");
     }
-    output.note(&format!(
+    format!(
         "to remove the cluster and the images: {down} --delete-cluster && docker image rm {} {}",
         deploy::IMAGE,
         deploy::ETCD_IMAGE
-    ));
+    )
 }
 
 /// Stops the platform. Unless its data stays, this removes all of Tally's objects, and the cluster itself if asked to.
-pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
-    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
-        Ok(target) => target,
-        Err(exit) => return exit,
-    };
+pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Result<Exit, CommandError> {
+    let target = selected_cluster(bundle, &args.target, &args.cluster)?;
     let doomed_cluster = target.kind_cluster.as_ref().filter(|_| args.delete_cluster);
     let keeps_data = match (args.keep_data, args.delete_data) {
         (true, _) => Ok(true),
@@ -174,50 +131,49 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
                 "the platform on {} may hold your functions and answers",
                 target.context
             );
-            output.error(
-                &problem,
-                Some("add --delete-data to delete them with the cluster"),
-            );
-            Exit::BadInput
+            Err(CommandError::refusal(
+                problem,
+                "add --delete-data to delete them with the cluster",
+            ))
         }
         Ok(true) => stop(&target, args.dry_run, output),
-        Err(problem) => report_error(&problem, Exit::Cleanup, output),
+        Err(error) => Err(not_cleaned_up(error)),
     }
 }
 
-fn stop(target: &ClusterTarget, is_dry_run: bool, output: &Output) -> Exit {
+fn stop(target: &ClusterTarget, is_dry_run: bool, output: &Output) -> Result<Exit, CommandError> {
     if is_dry_run {
         output.line("would stop the platform, and keep its functions and answers");
         output.document(&json!({ "would_remove": [] }));
-        return Exit::Pass;
+        return Ok(Exit::Pass);
     }
-    if let Err(problem) = deploy::stop_and_keep_data(target).and_then(|()| forget_platform(target)) {
-        return report_error(&problem, Exit::Cleanup, output);
-    }
+    deploy::stop_and_keep_data(target).map_err(not_cleaned_up)?;
+    forget_platform(target)?;
     output.line("stopped");
     output.note("its stores stay with its functions and answers; --delete-data removes them");
     output.document(&json!({ "stopped": true }));
-    Exit::Pass
+    Ok(Exit::Pass)
 }
 
 /// The cluster's address outlives the gateway, so other commands would wait for one to come back.
-fn forget_platform(target: &ClusterTarget) -> Result<(), String> {
-    ClusterState::forget(&target.context).map_err(|error| error.to_string())
+fn forget_platform(target: &ClusterTarget) -> Result<(), CommandError> {
+    ClusterState::forget(&target.context).map_err(not_cleaned_up)
 }
 
 /// Removes the platform with its data, or the whole kind `cluster`.
-fn remove(target: &ClusterTarget, cluster: Option<&String>, is_dry_run: bool, output: &Output) -> Exit {
+fn remove(
+    target: &ClusterTarget,
+    cluster: Option<&String>,
+    is_dry_run: bool,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     if is_dry_run {
-        return match deploy::cluster_scoped_objects(&target.context) {
-            Ok(leftovers) => {
-                for name in &leftovers {
-                    output.line(&format!("would remove {name}"));
-                }
-                output.document(&json!({ "would_remove": leftovers }));
-                Exit::Pass
-            }
-            Err(problem) => report_error(&problem, Exit::Environment, output),
-        };
+        let leftovers = objects_of(target)?;
+        for name in &leftovers {
+            output.line(&format!("would remove {name}"));
+        }
+        output.document(&json!({ "would_remove": leftovers }));
+        return Ok(Exit::Pass);
     }
     let progress = tally_trial::Foreground::new(output.progress());
     let removed = match cluster {
@@ -225,33 +181,23 @@ fn remove(target: &ClusterTarget, cluster: Option<&String>, is_dry_run: bool, ou
         None => deploy::remove_with_data(target, &progress),
     };
     drop(progress);
-    match removed.and_then(|()| forget_platform(target)) {
-        Ok(()) => {
-            output.line("stopped");
-            output.document(&json!({ "stopped": true }));
-            Exit::Pass
-        }
-        Err(problem) => report_error(&problem, Exit::Cleanup, output),
-    }
+    removed.map_err(not_cleaned_up)?;
+    forget_platform(target)?;
+    output.line("stopped");
+    output.document(&json!({ "stopped": true }));
+    Ok(Exit::Pass)
 }
 
 /// Shows the platform's pods, or with `--leaks` all of Tally's objects on the cluster.
-pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
-    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
-        Ok(target) => target,
-        Err(exit) => return exit,
-    };
+pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Result<Exit, CommandError> {
+    let target = selected_cluster(bundle, &args.target, &args.cluster)?;
     if args.leaks {
         return print_leaks(&target, output);
     }
-    match Operator::connect(&target.context) {
-        Ok(operator) => {
-            let pods = operator.pods();
-            print_pods(&pods, output);
-            Exit::Pass
-        }
-        Err(error) => report_error(&error.to_string(), Exit::Environment, output),
-    }
+    let operator =
+        Operator::connect(&target.context).map_err(|error| needs_doctor(CommandError::environment(error)))?;
+    print_pods(&operator.pods(), output);
+    Ok(Exit::Pass)
 }
 
 fn print_pods(pods: &[PodSummary], output: &Output) {
@@ -284,25 +230,29 @@ fn print_pods(pods: &[PodSummary], output: &Output) {
     output.document(&json!({ "running": !entries.is_empty(), "pods": entries }));
 }
 
-fn print_leaks(target: &ClusterTarget, output: &Output) -> Exit {
-    match deploy::cluster_scoped_objects(&target.context) {
-        Ok(leftovers) => {
-            for name in &leftovers {
-                output.line(name);
-            }
-            output.document(&json!({ "leaks": leftovers }));
-            if leftovers.is_empty() {
-                output.line("nothing is left over");
-                Exit::Pass
-            } else {
-                Exit::Cleanup
-            }
-        }
-        Err(problem) => report_error(&problem, Exit::Environment, output),
+fn print_leaks(target: &ClusterTarget, output: &Output) -> Result<Exit, CommandError> {
+    let leftovers = objects_of(target)?;
+    for name in &leftovers {
+        output.line(name);
+    }
+    output.document(&json!({ "leaks": leftovers }));
+    if leftovers.is_empty() {
+        output.line("nothing is left over");
+        Ok(Exit::Pass)
+    } else {
+        Ok(Exit::Cleanup)
     }
 }
 
-fn report_error(problem: &str, exit: Exit, output: &Output) -> Exit {
-    output.error(problem, Some("`tally doctor` says what is missing here"));
-    exit
+fn objects_of(target: &ClusterTarget) -> Result<Vec<String>, CommandError> {
+    deploy::cluster_scoped_objects(&target.context)
+        .map_err(|error| needs_doctor(CommandError::environment(error)))
+}
+
+fn not_cleaned_up(cause: impl Into<Cause>) -> CommandError {
+    needs_doctor(CommandError::cleanup(cause))
+}
+
+fn needs_doctor(error: CommandError) -> CommandError {
+    error.with_help("`tally doctor` says what is missing here")
 }

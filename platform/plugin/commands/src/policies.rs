@@ -20,7 +20,7 @@ use tally_platform_target::Functions;
 use tally_simulated::Costs;
 
 use crate::simulate::{PolicyResult, Scenario, run_parallel};
-use tally_output::{Exit, Output, Progress};
+use tally_output::{Cause, CommandError, Exit, Output, Progress};
 use tally_runner::run::Interrupt;
 
 /// The page of a comparison of policies.
@@ -64,15 +64,22 @@ pub(super) struct SimulationOptions {
 }
 
 /// Runs every policy on every case and writes the comparison.
-pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
+pub(super) fn run(
+    plan: &PolicyPlan,
+    options: SimulationOptions,
+    runs_dir: &Path,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     let mut experiments = plan.cases.iter().flat_map(|case| &case.experiments);
     let refusal = experiments.find_map(|experiment| {
         let mut policies = plan.policies.iter();
         policies.find_map(|policy| experiment.platform().why_unsupported(*policy))
     });
     if let Some(problem) = refusal {
-        output.error(&problem, Some("leave out that policy, or `pools` and `slots`"));
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            problem,
+            "leave out that policy, or `pools` and `slots`",
+        ));
     }
 
     let started = Instant::now();
@@ -93,18 +100,13 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         }
         if let Some(exit) = interrupt.exit() {
             output.note("interrupted: nothing is compared");
-            return exit;
+            return Ok(exit);
         }
         progress.step(&label);
     }
     drop(progress);
 
-    for (_, problem) in &problems {
-        output.error(problem, None);
-    }
-    if let Some(exit) = problems.iter().map(|(exit, _)| *exit).reduce(Exit::worse) {
-        return exit;
-    }
+    CommandError::if_any(problems)?;
 
     let comparison = PolicyComparison {
         schema_version: 1,
@@ -114,13 +116,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
     };
     output.line(&policies_text(&comparison, TEXT_WIDTH, output.is_colored()));
 
-    let page = match write_comparison(&comparison, runs_dir) {
-        Ok(page) => page,
-        Err(problem) => {
-            output.error(&problem, None);
-            return Exit::Environment;
-        }
-    };
+    let page = write_comparison(&comparison, runs_dir).map_err(CommandError::environment)?;
     output.line(&format!("comparison: {}", page.display()));
 
     // A policy may be slow, but must not lose requests. An unanswered request is lost unless it is overdue,
@@ -136,7 +132,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         Exit::Pass
     };
     output.document(&json!({ "exit_code": exit.code(), "page": page, "comparison": comparison }));
-    exit
+    Ok(exit)
 }
 
 /// The resources that a comparison used.
@@ -185,15 +181,15 @@ fn simulate_case(
     interrupt: Interrupt,
     progress: &mut Progress,
     label: &str,
-) -> Result<(PolicyCase, ResourceUsage), (Exit, String)> {
+) -> Result<(PolicyCase, ResourceUsage), CommandError> {
     let modules = tally_platform_target::Modules::default();
     let scenario = |experiment: &Experiment| {
         let oracle = Functions::of(experiment, &modules)?.oracle(&Silent(|| 0, || interrupt.is_set()));
         let plan = Plan::expand(experiment, tally_platform_config::format());
-        Ok(Scenario::new(plan, oracle.map_err(|error| error.to_string())?))
+        Ok(Scenario::new(plan, oracle?))
     };
-    let scenarios: Result<Vec<Scenario>, String> = case.experiments.iter().map(scenario).collect();
-    let scenarios = scenarios.map_err(|problem| (Exit::BadInput, problem))?;
+    let scenarios: Result<Vec<Scenario>, Cause> = case.experiments.iter().map(scenario).collect();
+    let scenarios = scenarios.map_err(CommandError::bad_input)?;
     let seed_count = scenarios.len();
     let total = policies.len() * seed_count;
 
@@ -228,16 +224,14 @@ fn simulate_case(
     let results = results
         .into_iter()
         .map(|result| result.unwrap_or_else(interrupted));
-    let results: Vec<PolicyResult> = results
-        .collect::<Result<_, _>>()
-        .map_err(|problem| (Exit::Setup, problem))?;
+    let results: Vec<PolicyResult> = results.collect::<Result<_, _>>().map_err(CommandError::setup)?;
 
     // Results under another load than the planned one cannot be compared.
     if let Some(reason) = results.iter().find_map(|result| result.invalid_reason.as_ref()) {
-        return Err((
-            Exit::Inconclusive,
-            format!("{}: cannot tell: {reason}", case.name),
-        ));
+        return Err(CommandError::inconclusive(format!(
+            "{}: cannot tell: {reason}",
+            case.name
+        )));
     }
 
     let arms = policies.iter().zip(results.chunks(seed_count.max(1)));
@@ -297,17 +291,16 @@ fn describe_setting(experiment: &Experiment) -> String {
     )
 }
 
-fn write_comparison(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, String> {
-    let page = policies_html(comparison).map_err(|error| error.to_string())?;
-    let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
+fn write_comparison(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, Cause> {
+    let page = policies_html(comparison)?;
+    let json = serde_json::to_string_pretty(comparison)?;
     let text = policies_text(comparison, TEXT_WIDTH, false);
-    let directory =
-        tally_history::comparison_directory(runs_dir, "policies").map_err(|error| error.to_string())?;
+    let directory = tally_history::comparison_directory(runs_dir, "policies")?;
     let documents = [
         (PAGE, page),
         ("comparison.json", json + "\n"),
         ("summary.txt", text),
     ];
-    write_documents(&directory, &documents).map_err(|error| error.to_string())?;
+    write_documents(&directory, &documents)?;
     Ok(directory.join(PAGE))
 }

@@ -7,17 +7,17 @@ use std::sync::Arc;
 
 use serde_json::json;
 use tally_config::{Experiment, Plan};
-use tally_history::{Environment, HistoryError, RunReader, RunStart, RunWriter};
+use tally_history::{Environment, RunReader, RunStart, RunWriter};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformReader as _;
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, SwarmCase};
 
 use crate::args::Replay;
-use crate::sim::{PROTOCOLS_HELP, parse_protocols};
+use crate::sim::parse_protocols;
 use crate::simulate::{Facts, Setup, run_trial};
 use tally_commands::Global;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 use tally_runner::run::{Watch, plan_of};
 use tally_trial::tag_of;
 
@@ -30,93 +30,73 @@ struct Replayed {
 }
 
 /// Replays the simulation, prints every event, and compares the traces.
-pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     let replayed = match (&args.run, args.seed) {
-        (Some(run), _) => replay_trial(run, args.trial, global, output),
-        (None, Some(seed)) => replay_seed(seed, args, output),
-        (None, None) => Err((Exit::BadInput, "name a run or a seed".to_owned(), None)),
+        (Some(run), _) => replay_trial(run, args.trial, global, output)?,
+        (None, Some(seed)) => replay_seed(seed, args, output)?,
+        (None, None) => return Err(CommandError::bad_input("name a run or a seed")),
     };
-    let replayed = match replayed {
-        Ok(replayed) => replayed,
-        Err((exit, problem, help)) => {
-            output.error(&problem, help);
-            return exit;
-        }
-    };
-    let traces_match = replayed.trace == replayed.expected;
     if let Some(violation) = &replayed.violation {
         output.line(&format!("{} violates {violation}", replayed.label));
     }
-    if traces_match {
+    let exit = if replayed.trace == replayed.expected {
         output.line(&format!(
             "{}: trace {}, as recorded",
             replayed.label, replayed.trace
         ));
+        Exit::Pass
     } else {
         let problem = format!(
             "{} gives trace {}, recorded was {}",
             replayed.label, replayed.trace, replayed.expected
         );
         let help = "another version of the program runs another run; take the one that recorded it";
-        output.error(&problem, Some(help));
-    }
-    let exit = if traces_match { Exit::Pass } else { Exit::Fail };
+        output.report(CommandError::failed(problem).with_help(help))
+    };
     output.document(&json!({
         "exit_code": exit.code(), "trace": replayed.trace, "expected": replayed.expected, "violation": replayed.violation,
     }));
-    exit
+    Ok(exit)
 }
-
-/// The exit code, the problem, and its remedy.
-type ReplayError = (Exit, String, Option<&'static str>);
 
 fn replay_trial(
     run: &str,
     trial_number: u32,
     global: &Global,
     output: &Output,
-) -> Result<Replayed, ReplayError> {
+) -> Result<Replayed, CommandError> {
     let hint = "runs are named `latest`, `burst/latest`, or by their path";
-    let run = RunReader::open(&global.runs_dir, run)
-        .map_err(|error| (Exit::BadInput, error.to_string(), Some(hint)))?;
+    let run = RunReader::open(&global.runs_dir, run).map_err(|error| CommandError::refusal(error, hint))?;
     if run.record().target != "sim" {
         let problem = format!(
             "{} ran on `{}`: only a run in virtual time can be replayed",
             run.id(),
             run.record().target
         );
-        return Err((Exit::BadInput, problem, Some("tally run FILE --target sim")));
+        return Err(CommandError::refusal(problem, "tally run FILE --target sim"));
     }
 
-    let unreadable = |error: HistoryError| (Exit::BadInput, error.to_string(), None);
-    let trials = run.trials().map_err(unreadable)?;
+    let trials = run.trials().map_err(CommandError::bad_input)?;
     let recorded_trial = trials
         .iter()
         .find(|trial| trial.number() == trial_number)
         .ok_or_else(|| {
-            (
-                Exit::BadInput,
+            CommandError::refusal(
                 format!("{} has no trial {trial_number}", run.id()),
-                Some("choose one with --trial"),
+                "choose one with --trial",
             )
         })?;
-    let facts: Facts = recorded_trial.simulation().map_err(unreadable)?;
-    let recorded_plan: Plan = plan_of(&run, recorded_trial).map_err(unreadable)?;
+    let facts: Facts = recorded_trial.simulation().map_err(CommandError::bad_input)?;
+    let recorded_plan: Plan = plan_of(&run, recorded_trial).map_err(CommandError::bad_input)?;
 
-    let mut stored = run.resolved().map_err(unreadable)?;
+    let mut stored = run.resolved().map_err(CommandError::bad_input)?;
     tally_platform_config::format()
         .restore(&mut stored)
-        .map_err(|error| {
-            (
-                Exit::BadInput,
-                format!("resolved.json cannot be read: {error}"),
-                None,
-            )
-        })?;
+        .map_err(|error| CommandError::bad_input(error).context("resolved.json cannot be read"))?;
     let experiment = tally_platform_config::format().with_seed(&stored, recorded_plan.seed);
 
     let replayed = rerun(&run, &experiment, &recorded_plan, trial_number, &facts, output)
-        .map_err(|problem| (Exit::Setup, problem, None))?;
+        .map_err(CommandError::setup)?;
     Ok(Replayed {
         label: format!("{} trial {trial_number}", run.id()),
         trace: replayed.trace,
@@ -133,20 +113,19 @@ fn rerun(
     trial_number: u32,
     facts: &Facts,
     output: &Output,
-) -> Result<Facts, String> {
-    let to_message = |error: &dyn std::fmt::Display| error.to_string();
+) -> Result<Facts, Cause> {
     let plan = Arc::new(Plan::expand(experiment, tally_platform_config::format()));
     if plan.fingerprint != recorded_plan.fingerprint {
-        return Err("this version of the program makes another plan of the experiment".to_owned());
+        return Err("this version of the program makes another plan of the experiment".into());
     }
 
-    let scratch = tempfile::tempdir().map_err(|error| to_message(&error))?;
+    let scratch = tempfile::tempdir()?;
     let start = RunStart {
         seed: experiment.seed,
         plan: &plan.fingerprint,
         target: "sim",
         command: &run.record().command,
-        experiment: &run.experiment().map_err(|error| to_message(&error))?,
+        experiment: &run.experiment()?,
     };
     let environment = Environment::observe("replay");
     let writer = RunWriter::create(
@@ -156,10 +135,9 @@ fn rerun(
         experiment,
         &*plan,
         environment,
-    )
-    .map_err(|error| to_message(&error))?
+    )?
     .with_plugins(tally_runner::registry().history.plugins());
-    let trial = writer.trial(trial_number).map_err(|error| to_message(&error))?;
+    let trial = writer.trial(trial_number)?;
 
     let watch = Watch::new(experiment, &plan, trial.directory());
     let costs = Costs {
@@ -180,13 +158,12 @@ fn rerun(
         calibration: None,
         on_event_line: Some(&|line| output.line(line)),
     };
-    let (_, facts) = run_trial(setup, trial, &mut output.progress()).map_err(|error| to_message(&error))?;
+    let (_, facts) = run_trial(setup, trial, &mut output.progress())?;
     Ok(facts)
 }
 
-fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, ReplayError> {
-    let protocols = parse_protocols(&args.protocols)
-        .map_err(|problem| (Exit::BadInput, problem, Some(PROTOCOLS_HELP)))?;
+fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, CommandError> {
+    let protocols = parse_protocols(&args.protocols)?;
     let case = SwarmCase::new(seed, &protocols);
     let keep_event_lines = true;
     let report = swarm::run(

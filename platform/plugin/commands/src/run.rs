@@ -5,26 +5,34 @@ use std::sync::Arc;
 
 use tally_agents::Agents;
 use tally_commands::Global;
-use tally_commands::run::{Refusal, Run, RunPlugin, states_key};
+use tally_commands::run::{Run, RunPlugin, states_key};
 use tally_config::Experiment;
 use tally_model::PlatformConfig;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_config::{PlatformExperiment, drain_on_shared_pool};
 use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
 use tally_platform_target::{Location, changes_for_shared_pool};
-use tally_runner::comparison::{Arm, ArmError};
+use tally_runner::comparison::Arm;
 use tally_runner::run::{Launcher, Settings, set_flags};
 
 use crate::args::RunFlags;
 use crate::launcher::Platform;
-use crate::on_cluster::{install_for_runs, print_cleanup_hint};
+use crate::on_cluster::{cleanup_hint, install_for_runs};
 use crate::{arms, unsupported};
 
-pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(
+    bundle: Bundle,
+    args: &Run,
+    flags: &RunFlags,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, CommandError> {
     let Some(target) = Location::from_name(&flags.target) else {
         let help = "there are `local`, `sim`, `kind` and `kube`";
-        output.error(&format!("unknown target `{}`", flags.target), Some(help));
-        return Exit::BadInput;
+        return Err(CommandError::refusal(
+            format!("unknown target `{}`", flags.target),
+            help,
+        ));
     };
     let plugin = PlatformRun {
         bundle,
@@ -47,37 +55,39 @@ struct PlatformRun<'a> {
 }
 
 impl RunPlugin for PlatformRun<'_> {
-    fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal> {
+    fn refusals(
+        &self,
+        experiment: &Experiment,
+        agents: Option<Agents>,
+        output: &Output,
+    ) -> Vec<CommandError> {
         let name = &experiment.name;
-        let prefix_name = |(problem, help)| (format!("{name}: {problem}"), help);
-        let mut refusals: Vec<Refusal> = unsupported::refusals(experiment, self.target)
-            .into_iter()
-            .map(prefix_name)
-            .collect();
+        let unsupported = unsupported::refusals(experiment, self.target).into_iter();
+        let mut refusals: Vec<_> = unsupported.map(|refusal| refusal.context(name)).collect();
         let is_service = experiment.service().is_some();
         match (agents, self.target) {
-            (Some(_), Location::Sim) => refusals.push((
-                "agents send real requests, and the target is `sim`".to_owned(),
-                "remove --agents and --in-cluster, or use --target local or kind".to_owned(),
+            (Some(_), Location::Sim) => refusals.push(CommandError::refusal(
+                "agents send real requests, and the target is `sim`",
+                "remove --agents and --in-cluster, or use --target local or kind",
             )),
-            (Some(_), _) if experiment.plugin_requests().is_some() => refusals.push((
+            (Some(_), _) if experiment.plugin_requests().is_some() => refusals.push(CommandError::refusal(
                 format!("{name}: agents cannot send the HTTP load of functions, because this process compares its responses"),
-                "remove --agents and --in-cluster".to_owned(),
+                "remove --agents and --in-cluster",
             )),
             (Some(agents), Location::Local) if agents.in_cluster && !is_service => {
-                refusals.push((
+                refusals.push(CommandError::refusal(
                     format!(
                         "--in-cluster needs a cluster, and `{}` does not run on one",
                         experiment.name
                     ),
-                    "add --target kind; --agents N alone sends from N processes of this machine".to_owned(),
+                    "add --target kind; --agents N alone sends from N processes of this machine",
                 ));
             }
             _ => {}
         }
         if self.flags.attach && is_service {
             let problem = "--attach is for Tally's platform, and a file tests a service of your own";
-            refusals.push((problem.to_owned(), "leave it out".to_owned()));
+            refusals.push(CommandError::refusal(problem, "leave it out"));
         }
         if !experiment.policies().is_empty() {
             let policy = experiment.platform().scaler;
@@ -96,14 +106,15 @@ impl RunPlugin for PlatformRun<'_> {
         is_complete: bool,
         experiment: &Experiment,
         output: &Output,
-    ) -> Result<(Vec<Arm>, bool), Vec<ArmError>> {
+    ) -> Result<(Vec<Arm>, bool), CommandError> {
         if self.flags.attach {
-            return Err(vec![ArmError::new(
-                "a comparison needs a platform for each arm".to_owned(),
-                "leave out --attach: every trial of every arm gets a platform of its own".to_owned(),
-            )]);
+            return Err(CommandError::refusal(
+                "a comparison needs a platform for each arm",
+                "leave out --attach: every trial of every arm gets a platform of its own",
+            ));
         }
-        let named_arms = Arm::parse_all(names, experiment, &|text| arms::parse(text, self.target.name()))?;
+        let named_arms = Arm::parse_all(names, experiment, &|text| arms::parse(text, self.target.name()))
+            .map_err(CommandError::Several)?;
         let on_cluster = named_arms.iter().filter(|arm| !arm.is_simulated);
         self.cluster_arms
             .borrow_mut()
@@ -186,7 +197,7 @@ impl RunPlugin for PlatformRun<'_> {
         })
     }
 
-    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), Exit> {
+    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), CommandError> {
         let RunFlags {
             target,
             attach,
@@ -212,7 +223,7 @@ impl RunPlugin for PlatformRun<'_> {
 
     fn finish(&self, output: &Output) {
         if let Some(cluster) = self.cluster.get() {
-            print_cleanup_hint(cluster, output);
+            output.note(&cleanup_hint(cluster));
         }
     }
 }

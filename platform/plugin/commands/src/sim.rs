@@ -20,57 +20,52 @@ use crate::unsupported;
 use tally_commands::Global;
 use tally_commands::load;
 use tally_commands::run::{parse_overrides, run_all, states_key};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::Location;
 use tally_runner::run::{Settings, set_flags};
 
 /// The default number of seeds in a swarm.
 const DEFAULT_SEEDS: u64 = 100;
 /// The hint that lists the valid protocols.
-pub(super) const PROTOCOLS_HELP: &str = "there are none, pbft, direct, vote and collect";
+const PROTOCOLS_HELP: &str = "there are none, pbft, direct, vote and collect";
 
 /// Runs every experiment once per seed, or a swarm, or twins.
-pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Result<Exit, CommandError> {
     #[cfg(feature = "mutants")]
     if let Some(name) = &args.mutant {
         let Some(mutant) = tally_consensus::mutant::Mutant::from_name(name) else {
-            output.error(
-                &format!("`{name}` is not a mutant"),
-                Some("platform/logic/consensus/src/mutant.rs lists them"),
-            );
-            return Exit::BadInput;
+            return Err(CommandError::refusal(
+                format!("`{name}` is not a mutant"),
+                "platform/logic/consensus/src/mutant.rs lists them",
+            ));
         };
         crate::simulate::plant(mutant);
     }
     if args.calibrate {
-        return crate::calibrate::run(args, cores() as u32, global, output).unwrap_or_else(|exit| exit);
+        return crate::calibrate::run(args, cores() as u32, global, output);
     }
     let jobs = args.jobs.unwrap_or_else(cores);
     let (exit, document) = if let Some(rounds) = args.twins {
         run_all_twins(rounds, jobs, output)
     } else if args.files.is_empty() {
-        match swarm_options(args, jobs) {
-            Ok(options) => run_swarm(&options, output),
-            Err(problem) => {
-                output.error(&problem, Some(PROTOCOLS_HELP));
-                return Exit::BadInput;
-            }
-        }
+        run_swarm(&swarm_options(args, jobs)?, output)
     } else {
         return simulate_experiments(args, global, output);
     };
     output.document(&document);
-    exit
+    Ok(exit)
 }
 
 /// Reads a list of protocols.
-pub(super) fn parse_protocols(names: &[String]) -> Result<Vec<Protocol>, String> {
-    let parse =
-        |name: &String| Protocol::from_name(name.trim()).ok_or_else(|| format!("`{name}` is not a protocol"));
+pub(super) fn parse_protocols(names: &[String]) -> Result<Vec<Protocol>, CommandError> {
+    let parse = |name: &String| {
+        Protocol::from_name(name.trim())
+            .ok_or_else(|| CommandError::refusal(format!("`{name}` is not a protocol"), PROTOCOLS_HELP))
+    };
     names.iter().map(parse).collect()
 }
 
-fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, String> {
+fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, CommandError> {
     let seeds = match (args.seeds, args.seed) {
         (Some(seeds), _) => seeds,
         (None, Some(_)) => 1,
@@ -90,27 +85,10 @@ fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, String> {
     })
 }
 
-fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
-    let costs = match assumed_costs(args) {
-        Ok(costs) => costs,
-        Err(problem) => {
-            output.error(&problem, Some("write 60ms or 2s"));
-            return Exit::BadInput;
-        }
-    };
-    let policy_choice = match PolicyChoice::read(args) {
-        Ok(policy_choice) => policy_choice,
-        Err(problems) => {
-            for (problem, help) in problems {
-                output.error(&problem, Some(&help));
-            }
-            return Exit::BadInput;
-        }
-    };
-
-    let Some(mut overrides) = parse_overrides(&args.set, output) else {
-        return Exit::BadInput;
-    };
+fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Result<Exit, CommandError> {
+    let costs = assumed_costs(args)?;
+    let policy_choice = PolicyChoice::read(args)?;
+    let mut overrides = parse_overrides(&args.set)?;
     if let Some(minutes) = args.minutes {
         overrides.push(("phases.measure".to_owned(), format!("{}s", minutes * 60.0)));
     }
@@ -123,18 +101,16 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             let changes: Vec<_> = overrides.iter().chain(point).cloned().collect();
             match load_once_per_seed(file, &changes, args, output) {
                 Ok(loaded) => loaded_by_point.push((point, loaded)),
-                Err(load_exit) => exit = exit.worse(load_exit),
+                Err(error) => exit = exit.worse(output.report(error)),
             }
         }
     }
     if exit != Exit::Pass {
-        return exit;
+        return Ok(exit);
     }
 
     let all = loaded_by_point.iter().flat_map(|(_, loaded)| loaded);
-    if let Err(exit) = unsupported::check_for_simulation(all.map(|(_, experiment)| experiment), output) {
-        return exit;
-    }
+    unsupported::check_for_simulation(all.map(|(_, experiment)| experiment))?;
 
     let cases: Vec<_> = loaded_by_point
         .iter()
@@ -145,18 +121,14 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             )
         })
         .collect();
-    match policy_choice.plan(&cases, args, output) {
-        Err(exit) => return exit,
-        Ok(Some(plan)) => {
-            let threads = args.jobs.unwrap_or_else(cores);
-            return policies::run(
-                &plan,
-                SimulationOptions { costs, threads },
-                &global.runs_dir,
-                output,
-            );
-        }
-        Ok(None) => {}
+    if let Some(plan) = policy_choice.plan(&cases, args)? {
+        let threads = args.jobs.unwrap_or_else(cores);
+        return policies::run(
+            &plan,
+            SimulationOptions { costs, threads },
+            &global.runs_dir,
+            output,
+        );
     }
 
     let experiments: Vec<_> = loaded_by_point
@@ -173,11 +145,10 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     };
     if args.jobs.is_some() {
         let help = "leave it out: files are run one after the other; swarms and comparisons of policies have threads";
-        output.error("--jobs has no effect here", Some(help));
-        return Exit::BadInput;
+        return Err(CommandError::refusal("--jobs has no effect here", help));
     }
     let fail_fast = false;
-    run_all(&experiments, &settings, fail_fast, None, output)
+    Ok(run_all(&experiments, &settings, fail_fast, None, output))
 }
 
 /// The experiments as a comparison of policies runs them. A set has one slot unless `slots` is stated, because several
@@ -198,11 +169,15 @@ fn cores() -> usize {
 }
 
 /// The durations that the simulation assumes, with the pod start time from `--start-delay`.
-fn assumed_costs(args: &Sim) -> Result<Costs, String> {
+fn assumed_costs(args: &Sim) -> Result<Costs, CommandError> {
     let mut costs = Costs::default();
     if let Some(delay) = &args.start_delay {
-        costs.pod_start = tally_config::parse_duration(delay)
-            .ok_or_else(|| format!("`--start-delay {delay}` is not a duration"))?;
+        costs.pod_start = tally_config::parse_duration(delay).ok_or_else(|| {
+            CommandError::refusal(
+                format!("`--start-delay {delay}` is not a duration"),
+                "write 60ms or 2s",
+            )
+        })?;
     }
     Ok(costs)
 }
@@ -213,7 +188,7 @@ fn load_once_per_seed(
     overrides: &[(String, String)],
     args: &Sim,
     output: &Output,
-) -> Result<Vec<(String, Experiment)>, Exit> {
+) -> Result<Vec<(String, Experiment)>, CommandError> {
     let first_seed = match args.seed {
         Some(seed) => seed,
         None => {

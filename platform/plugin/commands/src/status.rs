@@ -9,63 +9,48 @@ use tally_model::PodPhase;
 use tally_platform_target::gateway::{Client, Status as GatewayStatus};
 
 use crate::args::Status;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_supervisor::Process;
 
 const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Shows the platform that `up` started; with `--leaks`, every process of Tally whose owner is gone.
-pub(crate) fn run(args: &Status, output: &Output) -> Exit {
+pub(crate) fn run(args: &Status, output: &Output) -> Result<Exit, CommandError> {
     if args.leaks {
-        return print_leaks(output);
+        return Ok(print_leaks(output));
     }
-    let file = StateFile::locate();
-    let state = match file.read() {
-        Ok(Some(state)) => state,
-        Ok(None) => {
-            output.line("nothing runs; `tally up` starts a platform, `tally run` starts its own");
-            output.document(&json!({ "running": false }));
-            return Exit::Pass;
-        }
-        Err(error) => {
-            output.error(&state_file_error(&file, &error), Some(state_file_help(&error)));
-            return Exit::Environment;
-        }
+    let Some(state) = read_state(&StateFile::locate())? else {
+        output.line("nothing runs; `tally up` starts a platform, `tally run` starts its own");
+        output.document(&json!({ "running": false }));
+        return Ok(Exit::Pass);
     };
-    let local_status = Operator::new(state.supervisor).and_then(|mut operator| operator.status());
-    match local_status {
-        Ok(local_status) => {
-            print_status(&state, &local_status, output);
-            Exit::Pass
-        }
-        Err(error) => {
-            output.error(
-                &error.to_string(),
-                Some("if the platform is gone, `tally up` with its earlier arguments brings it back with its functions \
-                     and answers; `tally down --delete-data` deletes them"),
-            );
-            Exit::Environment
-        }
-    }
+    let help = "if the platform is gone, `tally up` with its earlier arguments brings it back with its functions \
+                and answers; `tally down --delete-data` deletes them";
+    let local_status = Operator::new(state.supervisor)
+        .and_then(|mut operator| operator.status())
+        .map_err(|error| CommandError::environment(error).with_help(help))?;
+    print_status(&state, &local_status, output);
+    Ok(Exit::Pass)
 }
 
-/// Why the state file cannot be read.
-pub(super) fn state_file_error(file: &StateFile, error: &std::io::Error) -> String {
-    // The error for another user's platform already names its directory. Unlike an error of the operating
-    // system, it has an inner error.
-    if error.get_ref().is_some() && error.kind() == std::io::ErrorKind::PermissionDenied {
-        return error.to_string();
-    }
-    format!("{}: {error}", file.path().display())
-}
-
-/// The remedy for an unreadable state file.
-pub(super) fn state_file_help(error: &std::io::Error) -> &'static str {
-    if error.kind() == std::io::ErrorKind::PermissionDenied {
-        "do it as that user (`sudo -u USER`), or name a folder of your own in TALLY_STATE_DIR"
-    } else {
-        "remove the file if no platform runs, or name another folder in TALLY_STATE_DIR"
-    }
+/// The state that `tally up` wrote; none if there is no such file.
+pub(super) fn read_state(file: &StateFile) -> Result<Option<State>, CommandError> {
+    file.read().map_err(|error| {
+        let is_denied = error.kind() == std::io::ErrorKind::PermissionDenied;
+        // The error for another user's platform already names its directory. Unlike an error of the operating
+        // system, it has an inner error.
+        let names_place = is_denied && error.get_ref().is_some();
+        let error = CommandError::environment(error).with_help(if is_denied {
+            "do it as that user (`sudo -u USER`), or name a folder of your own in TALLY_STATE_DIR"
+        } else {
+            "remove the file if no platform runs, or name another folder in TALLY_STATE_DIR"
+        });
+        if names_place {
+            error
+        } else {
+            error.context(file.path().display())
+        }
+    })
 }
 
 fn print_status(state: &State, local_status: &LocalStatus, output: &Output) {

@@ -9,7 +9,7 @@ use tally_platform_target::own_policy;
 
 use crate::args::Sim;
 use crate::policies::{Case, PolicyPlan};
-use tally_output::{Exit, Output};
+use tally_output::CommandError;
 
 /// Values of an experiment that are changed, as for `--set`.
 pub(super) type Changes = Vec<(String, String)>;
@@ -32,14 +32,14 @@ impl PolicyChoice {
     ///
     /// # Errors
     /// All problems, each with its remedy.
-    pub(super) fn read(args: &Sim) -> Result<Self, Vec<(String, String)>> {
+    pub(super) fn read(args: &Sim) -> Result<Self, CommandError> {
         let mut problems = Vec::new();
         // Policy names never contain a slash, so a slash marks a program.
         let (programs, names): (Vec<String>, Vec<String>) =
             args.policies.iter().cloned().partition(|name| name.contains('/'));
         let (mut policies, unknown) = parse_policies(&names);
         if !unknown.is_empty() {
-            problems.push((
+            problems.push(CommandError::refusal(
                 format!("not a policy: {}", unknown.join(", ")),
                 format!(
                     "there are {}, fixed-N and all; a program of your own has a path, such as ./mine.py",
@@ -48,29 +48,25 @@ impl PolicyChoice {
             ));
         }
         if programs.len() > 1 {
-            problems.push((
+            problems.push(CommandError::refusal(
                 format!("{} programs in one comparison", programs.len()),
-                "name one here; `tally run --target sim --against ./one.py,./two.py` compares several"
-                    .to_owned(),
+                "name one here; `tally run --target sim --against ./one.py,./two.py` compares several",
             ));
         }
         if !programs.is_empty() {
             policies.push(Scaler::Program);
         }
         let points = sweep_points(&args.sweep).unwrap_or_else(|found| {
-            problems.extend(found);
+            problems.push(found);
             Vec::new()
         });
-        if problems.is_empty() {
-            Ok(Self {
-                policies,
-                program: programs.into_iter().next(),
-                points,
-                has_sweep: !args.sweep.is_empty(),
-            })
-        } else {
-            Err(problems)
-        }
+        CommandError::if_any(problems)?;
+        Ok(Self {
+            policies,
+            program: programs.into_iter().next(),
+            points,
+            has_sweep: !args.sweep.is_empty(),
+        })
     }
 
     /// The points of the sweep; a single one without changes if there is no sweep.
@@ -87,8 +83,7 @@ impl PolicyChoice {
         &self,
         loaded: &[(&Changes, Vec<Experiment>)],
         args: &Sim,
-        output: &Output,
-    ) -> Result<Option<PolicyPlan>, Exit> {
+    ) -> Result<Option<PolicyPlan>, CommandError> {
         let mut policies = self.policies.clone();
         let experiments = || loaded.iter().filter_map(|(_, seeds)| seeds.first());
         if policies.is_empty() {
@@ -110,7 +105,6 @@ impl PolicyChoice {
             return Ok(None);
         }
 
-        let mut is_refused = false;
         // This configuration serves only to check the program before anything runs.
         let with_program = PlatformConfig {
             scaling: Scaling {
@@ -119,27 +113,24 @@ impl PolicyChoice {
             },
             ..PlatformConfig::default()
         };
-        if let Err(problem) = own_policy::program(&with_program) {
-            is_refused = true;
-            output.error(
-                &problem,
-                Some("`--policies` names a program from the folder that you are in"),
-            );
-        }
-
-        for experiment in experiments().filter(|experiment| !experiment.faults.is_empty()) {
-            is_refused = true;
-            output.error(
-                &format!(
-                    "{} has faults, and a comparison of policies runs none",
-                    experiment.name
-                ),
-                Some("leave the file out, or run it with `tally run --target sim`"),
-            );
-        }
-        if is_refused {
-            return Err(Exit::BadInput);
-        }
+        let unusable = own_policy::program(&with_program).err().map(|error| {
+            CommandError::refusal(
+                error,
+                "`--policies` names a program from the folder that you are in",
+            )
+        });
+        let with_faults = experiments()
+            .filter(|experiment| !experiment.faults.is_empty())
+            .map(|experiment| {
+                CommandError::refusal(
+                    format!(
+                        "{} has faults, and a comparison of policies runs none",
+                        experiment.name
+                    ),
+                    "leave the file out, or run it with `tally run --target sim`",
+                )
+            });
+        CommandError::if_any(unusable.into_iter().chain(with_faults))?;
 
         let to_case = |(point, seeds): &(&Changes, Vec<Experiment>)| {
             let mut seeds = seeds.clone();
@@ -179,7 +170,7 @@ fn parse_policies(list: &[String]) -> (Vec<Scaler>, Vec<String>) {
 }
 
 /// Every combination of the values of a sweep; a single one without changes if there is no sweep.
-fn sweep_points(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
+fn sweep_points(sweep: &[String]) -> Result<Vec<Changes>, CommandError> {
     let mut problems = Vec::new();
     let mut points: Vec<Changes> = vec![Vec::new()];
     for flag in sweep {
@@ -187,8 +178,11 @@ fn sweep_points(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>>
             !key.trim().is_empty() && values.split(',').all(|value| !value.trim().is_empty())
         });
         let Some((key, values)) = pair else {
-            let help = "write --sweep platform.start_delay=100ms,2s".to_owned();
-            problems.push((format!("--sweep {flag} is not a key with values"), help));
+            let help = "write --sweep platform.start_delay=100ms,2s";
+            problems.push(CommandError::refusal(
+                format!("--sweep {flag} is not a key with values"),
+                help,
+            ));
             continue;
         };
         let extended = points.iter().flat_map(|point| {
@@ -201,16 +195,12 @@ fn sweep_points(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>>
         points = extended.take(MAX_POINTS + 1).collect();
     }
     if points.len() > MAX_POINTS {
-        problems.push((
+        problems.push(CommandError::refusal(
             format!("the sweep has more than {MAX_POINTS} points"),
-            "name fewer values".to_owned(),
+            "name fewer values",
         ));
     }
-    if problems.is_empty() {
-        Ok(points)
-    } else {
-        Err(problems)
-    }
+    CommandError::if_any(problems).map(|()| points)
 }
 
 /// The command line that reproduces the comparison.

@@ -7,7 +7,7 @@ use tally_model::{Limits, PlatformConfig, Scaler, Scaling};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_config::{CLUSTER_ONLY, LOCAL_ONLY, MemberSelector, calls_modules};
 
-use tally_output::{Exit, Output};
+use tally_output::CommandError;
 use tally_platform_target::{Location, own_policy};
 
 pub(crate) const NO_SIMULATED_FUNCTIONS: &str = "the modules of functions do not run in virtual time";
@@ -15,40 +15,31 @@ pub(crate) const NO_SIMULATED_FUNCTIONS: &str = "the modules of functions do not
 /// How many function pods fit into the memory quota of deploy/base/quotas.yaml.
 const MAX_FUNCTION_PODS: usize = 62;
 
-/// What has no effect, and what to do about it.
-type Refusal = (String, String);
-
 /// Refuses experiments that `tally sim` cannot run as they are written.
 pub(crate) fn check_for_simulation<'a>(
     experiments: impl IntoIterator<Item = &'a Experiment>,
-    output: &Output,
-) -> Result<(), Exit> {
-    let mut result = Ok(());
-    for experiment in experiments {
-        for (problem, help) in comparison_refusal(experiment)
+) -> Result<(), CommandError> {
+    CommandError::if_any(experiments.into_iter().flat_map(|experiment| {
+        let all = comparison_refusal(experiment)
             .into_iter()
-            .chain(refusals(experiment, Location::Sim))
-        {
-            output.error(&format!("{}: {problem}", experiment.name), Some(&help));
-            result = Err(Exit::BadInput);
-        }
-    }
-    result
+            .chain(refusals(experiment, Location::Sim));
+        all.map(|refusal| refusal.context(&experiment.name))
+    }))
 }
 
-fn comparison_refusal(experiment: &Experiment) -> Option<Refusal> {
+fn comparison_refusal(experiment: &Experiment) -> Option<CommandError> {
     let compare = experiment.compare.as_ref()?;
-    Some((
+    Some(CommandError::refusal(
         format!(
             "the arms {} of [compare] are not run here",
             compare.arms.join(", ")
         ),
-        "run them with `tally run FILE`; add `--target sim` for virtual time".to_owned(),
+        "run them with `tally run FILE`; add `--target sim` for virtual time",
     ))
 }
 
 /// The settings and faults of an experiment that have no effect on `target`.
-pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal> {
+pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<CommandError> {
     let mut unsupported = Vec::new();
     if let Some(service) = experiment.service() {
         let problem = match target {
@@ -63,15 +54,18 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
             )),
         };
         if let Some(problem) = problem {
-            unsupported.push((problem, "run it with `tally run`, without --target".to_owned()));
+            unsupported.push(CommandError::refusal(
+                problem,
+                "run it with `tally run`, without --target",
+            ));
         }
         return unsupported;
     }
 
     if target == Location::Local && experiment.platform().scaling.spares > Some(0) {
-        unsupported.push((
-            "`spares` of [platform] are pods, and local processes start at once".to_owned(),
-            "run it with --set platform.spares=0, or with --target kind or sim".to_owned(),
+        unsupported.push(CommandError::refusal(
+            "`spares` of [platform] are pods, and local processes start at once",
+            "run it with --set platform.spares=0, or with --target kind or sim",
         ));
     }
     if target != Location::Local {
@@ -83,7 +77,7 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
             unsupported.extend(cluster_only_fault_refusals(experiment));
             if let Err(problem) = own_policy::program(experiment.platform()) {
                 let help = "`scaler` names a program from the folder that you are in, such as ./mine.py";
-                unsupported.push((problem, help.to_owned()));
+                unsupported.push(CommandError::refusal(problem, help));
             }
         }
         Location::Kind | Location::Kube => {
@@ -91,9 +85,9 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
                 unsupported.extend(pod_quota_refusal(experiment.platform()));
             }
             if let Some(program) = &experiment.platform().scaling.program {
-                unsupported.push((
+                unsupported.push(CommandError::refusal(
                     format!("{program} runs on this machine, and the platform's pods do not"),
-                    "run it without --target, or in virtual time with --target sim".to_owned(),
+                    "run it without --target, or in virtual time with --target sim",
                 ));
             }
         }
@@ -102,13 +96,13 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
     if target == Location::Sim {
         unsupported.extend(http_limit_refusals(&experiment.platform().limits));
         if experiment.plugin_requests().is_some() {
-            unsupported.push((
-                "a load sends `request`, and nothing goes over HTTP in virtual time".to_owned(),
-                "run it with `tally run`, locally or with --target kind".to_owned(),
+            unsupported.push(CommandError::refusal(
+                "a load sends `request`, and nothing goes over HTTP in virtual time",
+                "run it with `tally run`, locally or with --target kind",
             ));
         } else if calls_modules(experiment) {
             let help = "run it with `tally run`, or give each function a service time: `{ mean = \"20ms\" }`";
-            unsupported.push((NO_SIMULATED_FUNCTIONS.to_owned(), help.to_owned()));
+            unsupported.push(CommandError::refusal(NO_SIMULATED_FUNCTIONS, help));
         }
     } else {
         unsupported.extend(cpu_count_refusal(&experiment.platform().scaling));
@@ -117,7 +111,7 @@ pub(crate) fn refusals(experiment: &Experiment, target: Location) -> Vec<Refusal
 }
 
 /// With a pool of workers for each function, refuses more initial pods than the quota admits: they would never start.
-fn pod_quota_refusal(platform: &PlatformConfig) -> Option<Refusal> {
+fn pod_quota_refusal(platform: &PlatformConfig) -> Option<CommandError> {
     let functions = platform.function_layers.len();
     let sets = match platform.scaler {
         Scaler::Fixed(sets) => sets,
@@ -126,28 +120,29 @@ fn pod_quota_refusal(platform: &PlatformConfig) -> Option<Refusal> {
     let spares = platform.scaling.spares.unwrap_or(0) as usize;
     let pods = functions * (sets * platform.members_per_set()) as usize + spares;
     (pods > MAX_FUNCTION_PODS).then(|| {
-        (
-            format!("{functions} functions would start with {pods} pods, and kind has room for {MAX_FUNCTION_PODS}"),
-            "start with fewer sets (`min`, `fixed-N`) or replicas, or run it with --target sim".to_owned(),
-        )
+        let problem = format!(
+            "{functions} functions would start with {pods} pods, and kind has room for {MAX_FUNCTION_PODS}"
+        );
+        let help = "start with fewer sets (`min`, `fixed-N`) or replicas, or run it with --target sim";
+        CommandError::refusal(problem, help)
     })
 }
 
 /// Faults that exist only on this machine.
-fn local_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
+fn local_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = CommandError> {
     let faults = experiment.faults.iter();
     let faults = faults.filter(|fault| LOCAL_ONLY.contains(&fault.kind.info().needs));
     faults.map(|fault| {
         let (name, kind) = (&fault.name, fault.kind.name());
-        (
+        CommandError::refusal(
             format!("fault `{name}` is of kind `{kind}`, which needs a platform on this machine"),
-            "run it with `tally run`, without --target".to_owned(),
+            "run it with `tally run`, without --target",
         )
     })
 }
 
 /// Faults that exist only on a cluster.
-fn cluster_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
+fn cluster_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = CommandError> {
     experiment.faults.iter().filter_map(|fault| {
         let what = match MemberSelector::of(&fault.selector).and_then(|members| members.part) {
             Some(part) => format!("a separate {part}"),
@@ -156,25 +151,25 @@ fn cluster_only_fault_refusals(experiment: &Experiment) -> impl Iterator<Item = 
             }
             None => return None,
         };
-        Some((
+        Some(CommandError::refusal(
             format!("fault `{}` needs {what}, which is only on a cluster", fault.name),
-            "run it with --target kind".to_owned(),
+            "run it with --target kind",
         ))
     })
 }
 
 /// Settings of the simulated machine, which have no effect on a real one.
-fn cpu_count_refusal(scaling: &Scaling) -> Option<Refusal> {
+fn cpu_count_refusal(scaling: &Scaling) -> Option<CommandError> {
     scaling.processors.map(|count| {
-        (
+        CommandError::refusal(
             format!("`cpus = {count}` of [platform] is about virtual time, and this machine has its own"),
-            "leave it out, or run it with --target sim".to_owned(),
+            "leave it out, or run it with --target sim",
         )
     })
 }
 
 /// Limits on connections and HTTP requests, which virtual time does not have.
-fn http_limit_refusals(limits: &Limits) -> Vec<Refusal> {
+fn http_limit_refusals(limits: &Limits) -> Vec<CommandError> {
     let default = Limits::default();
     let bytes = |bytes: usize| format!("{bytes}B");
     let number = |number: usize| number.to_string();
@@ -212,7 +207,7 @@ fn http_limit_refusals(limits: &Limits) -> Vec<Refusal> {
         .filter(|(_, configured, default)| configured != default);
     changed
         .map(|(key, _, default)| {
-            (
+            CommandError::refusal(
                 format!("`{key}` of [platform] has no effect in virtual time, where nothing goes over HTTP"),
                 format!("leave it out, or run it as if it were: --set platform.{key}={default}"),
             )
@@ -272,7 +267,7 @@ mod tests {
                     "{lines} on {target:?}: {refusals:?}"
                 );
                 assert!(
-                    refusals.iter().all(|(problem, _)| problem.contains(named)),
+                    refusals.iter().all(|refusal| refusal.to_string().contains(named)),
                     "{refusals:?}"
                 );
             }
@@ -303,15 +298,18 @@ mod tests {
         assert_eq!(refused, [false, true, true, true]);
         let compared = experiment_with("[compare]\narms = [\"hpa\", \"fixed-2\"]");
         assert!(
-            comparison_refusal(&compared).is_some_and(|(refusals, _)| refusals.contains("arms hpa, fixed-2"))
+            comparison_refusal(&compared)
+                .is_some_and(|refusal| refusal.to_string().contains("arms hpa, fixed-2"))
         );
-        assert_eq!(comparison_refusal(&experiment_with("")), None);
-        let [(_, help)] =
+        assert!(comparison_refusal(&experiment_with("")).is_none());
+        let [refusal] =
             &http_limit_refusals(&experiment_with("[platform]\nconnections = 9").platform().limits)[..]
         else {
             panic!("one is changed");
         };
-        let set = help
+        let set = refusal
+            .help()
+            .unwrap()
             .rsplit_once("--set ")
             .and_then(|(_, set)| set.split_once('='));
         let (key, value) = set

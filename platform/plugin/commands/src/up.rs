@@ -9,48 +9,34 @@ use tally_local::{Error, MadeWith, Operator, Options, Platform, State, StateFile
 use tally_model::{PlatformConfig, Protocol, Suite};
 
 use crate::args::Up;
-use crate::status::{state_file_error, state_file_help};
+use crate::status::read_state;
 use tally_commands::load;
-use tally_output::{Exit, Output, Progress};
+use tally_output::{CommandError, Exit, Output, Progress};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::{Local, wait_until_ready};
 
 /// Starts the supervisor as a daemon and waits until the platform responds. It continues with the files of the last
 /// platform, which must have had the same settings.
-pub(crate) fn run(args: &Up, output: &Output) -> Exit {
+pub(crate) fn run(args: &Up, output: &Output) -> Result<Exit, CommandError> {
     let file = StateFile::locate();
-    match file.read() {
-        Ok(Some(state)) if is_alive(state.supervisor) => {
-            output.error(
-                &format!("a platform runs already at http://{}", state.http),
-                Some("`tally down` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it"),
-            );
-            return Exit::BadInput;
-        }
-        // There is no state file, or its platform no longer responds.
-        Ok(_) => {}
-        Err(error) => {
-            output.error(&state_file_error(&file, &error), Some(state_file_help(&error)));
-            return Exit::Environment;
-        }
+    // A state file whose platform no longer responds is no obstacle.
+    if let Some(state) = read_state(&file)?
+        && is_alive(state.supervisor)
+    {
+        return Err(CommandError::refusal(
+            format!("a platform runs already at http://{}", state.http),
+            "`tally down` stops it; with another folder in TALLY_STATE_DIR a second one runs beside it",
+        ));
     }
-    let platform = match platform_config(args, output) {
-        Ok(platform) => platform,
-        Err(exit) => return exit,
-    };
+    let platform = platform_config(args, output)?;
     if tally_local::is_foreign_data(&file.data_dir()) {
         let problem = format!("{} has files that Tally did not write", file.data_dir().display());
-        output.error(&problem, Some("name another folder in TALLY_STATE_DIR"));
-        return Exit::Environment;
+        return Err(CommandError::environment(problem).with_help("name another folder in TALLY_STATE_DIR"));
     }
 
     let http = SocketAddr::from((Ipv4Addr::LOCALHOST, args.port));
-    if let Err(StartError { exit, problem, help }) =
-        check_state_writable(&file).and_then(|()| check_port_free(http))
-    {
-        output.error(&problem, Some(&help));
-        return exit;
-    }
+    check_state_writable(&file)?;
+    check_port_free(http)?;
     let options = Options {
         data: file.data_dir(),
         platform,
@@ -58,92 +44,57 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
         daemon: true,
         timeout: Duration::from_secs(args.wait),
     };
-    let mut progress = output.progress();
-    let started = start(&options, &file, &mut progress);
-    drop(progress);
-    match started {
-        Ok(state) => {
-            output.line(&format!("http://{}", state.http));
-            output.document(&json!({ "http": state.http, "process": state.process, "data": state.data }));
-            let next_command = args.file.as_ref().map_or_else(
-                || "tally calc '((3+5)*(4/2))'".to_owned(),
-                |file| format!("tally run --attach {}", file.display()),
-            );
-            output.note(&format!("next: {next_command}    stop it with: tally down"));
-            Exit::Pass
-        }
-        Err(StartError { exit, problem, help }) => {
-            output.error(&problem, Some(&help));
-            exit
-        }
-    }
-}
-
-/// Why the platform could not be started.
-struct StartError {
-    exit: Exit,
-    problem: String,
-    help: String,
+    let state = start(&options, &file, &mut output.progress())?;
+    output.line(&format!("http://{}", state.http));
+    output.document(&json!({ "http": state.http, "process": state.process, "data": state.data }));
+    let next_command = args.file.as_ref().map_or_else(
+        || "tally calc '((3+5)*(4/2))'".to_owned(),
+        |file| format!("tally run --attach {}", file.display()),
+    );
+    output.note(&format!("next: {next_command}    stop it with: tally down"));
+    Ok(Exit::Pass)
 }
 
 /// Fails if the state file cannot be written: other commands could not find the platform then.
-fn check_state_writable(file: &StateFile) -> Result<(), StartError> {
+fn check_state_writable(file: &StateFile) -> Result<(), CommandError> {
     let dir = file.path().parent().unwrap_or(Path::new("."));
     tally_local::create_folder(dir)
         .and_then(|()| tempfile::tempfile_in(dir))
         .map(drop)
-        .map_err(|error| StartError {
-            exit: Exit::Environment,
-            problem: format!("nothing can be written in {}: {error}", dir.display()),
-            help: "the state of a platform is kept there; name another folder in TALLY_STATE_DIR".to_owned(),
+        .map_err(|error| {
+            CommandError::environment(error)
+                .context(format!("nothing can be written in {}", dir.display()))
+                .with_help("the state of a platform is kept there; name another folder in TALLY_STATE_DIR")
         })
 }
 
 /// Fails if the port is in use. The platform itself would retry for a long time and give a vaguer error.
-fn check_port_free(http: SocketAddr) -> Result<(), StartError> {
+fn check_port_free(http: SocketAddr) -> Result<(), CommandError> {
     let Err(error) = TcpListener::bind(http) else {
         return Ok(());
     };
-    let (exit, problem) = match error.kind() {
-        std::io::ErrorKind::AddrInUse => (
-            Exit::Setup,
-            format!("port {} is used by another program", http.port()),
-        ),
-        _ => (Exit::Environment, format!("nobody can listen on {http}: {error}")),
+    let error = match error.kind() {
+        std::io::ErrorKind::AddrInUse => {
+            CommandError::setup(format!("port {} is used by another program", http.port()))
+        }
+        _ => CommandError::environment(error).context(format!("nobody can listen on {http}")),
     };
-    Err(StartError {
-        exit,
-        problem,
-        help: "choose another one with --port, or leave --port out for any that is free".to_owned(),
-    })
+    Err(error.with_help("choose another one with --port, or leave --port out for any that is free"))
 }
 
 /// Starts the platform and waits until it responds. If it does not, or if the state file cannot be written, it is stopped;
 /// its files stay, with the requests accepted before.
-fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result<State, StartError> {
-    let start_error = |exit: Exit, problem: String| {
-        StartError {
-        exit,
-        problem,
-        help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down --delete-data` deletes its functions and answers"
-            .to_owned(),
-    }
-    };
-
-    let platform = Platform::start(options).map_err(|error| match &error {
-        Error::SettingsMismatch { made, .. } => StartError {
-            exit: Exit::BadInput,
-            problem: error.to_string(),
-            help: settings_mismatch_help(*made),
-        },
-        _ => start_error(Exit::Setup, error.to_string()),
+fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result<State, CommandError> {
+    let help = "nothing of it runs on; `tally doctor` looks at the machine, `tally down --delete-data` deletes its functions and answers";
+    let platform = Platform::start(options).map_err(|error| match error {
+        Error::SettingsMismatch { made, .. } => CommandError::refusal(error, settings_mismatch_help(made)),
+        _ => CommandError::setup(error).with_help(help),
     })?;
 
     let state = platform.state().clone();
-    let written = file.write(&state).map_err(|error| {
-        let problem = format!("{} cannot be written: {error}", file.path().display());
-        (Exit::Environment, problem)
-    });
+    let written = file
+        .write(&state)
+        .map_err(|error| CommandError::unwritable(file.path(), error));
     let ready = written.and_then(|()| {
         wait_until_ready(
             &Local(state.clone()),
@@ -151,19 +102,19 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
             options.timeout,
             &tally_trial::Foreground::new(progress),
         )
-        .map_err(|problem| (Exit::Setup, problem))
+        .map_err(CommandError::setup)
     });
-    let Err((exit, mut problem)) = ready else {
+    let Err(mut failure) = ready else {
         return Ok(state);
     };
 
     if let Err(error) = platform.stop() {
-        problem = format!("{problem}; {error}");
+        failure = failure.followed_by(error);
     }
     if let Err(error) = file.remove() {
-        problem = format!("{problem}; {}: {error}", file.path().display());
+        failure = failure.followed_by(format!("{}: {error}", file.path().display()));
     }
-    Err(start_error(exit, problem))
+    Err(failure.with_help(help))
 }
 
 /// The remedies if the files belong to a platform with other settings.
@@ -190,7 +141,7 @@ pub(crate) fn is_alive(supervisor: SocketAddr) -> bool {
 }
 
 /// The settings of the experiment file, or without a file those of a shared pool. Flags override either.
-pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConfig, Exit> {
+pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConfig, CommandError> {
     let flags = [
         ("protocol", args.protocol.clone()),
         ("suite", args.suite.clone()),
@@ -210,13 +161,10 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
                 "`{}` knows the plan of a run, and this platform stays for many",
                 platform.scaler
             );
-            output.error(&problem, Some(help));
-            return Err(Exit::BadInput);
+            return Err(CommandError::refusal(problem, help));
         }
-        return tally_platform_target::own_policy::with_absolute_path(platform).map_err(|problem| {
-            output.error(&problem, None);
-            Exit::BadInput
-        });
+        return tally_platform_target::own_policy::with_absolute_path(platform)
+            .map_err(CommandError::bad_input);
     }
 
     let mut platform = PlatformConfig::shared_pool();
@@ -235,11 +183,10 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
             "{} has no sets of {} replicas",
             platform.protocol, platform.replicas
         );
-        output.error(
-            &problem,
-            Some("use 4 or 7, with vote or direct 3, 5 or 7, and none without replicas"),
-        );
-        return Err(Exit::BadInput);
+        return Err(CommandError::refusal(
+            problem,
+            "use 4 or 7, with vote or direct 3, 5 or 7, and none without replicas",
+        ));
     }
     Ok(platform)
 }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tally_model::PublicKeys;
 use tally_model::http::HttpRequest;
-use tally_output::{Exit, Output};
+use tally_output::{Cause, CommandError, Exit, Output};
 
 use crate::args::{GatewayArgs, Verify};
 use crate::gateway;
@@ -17,13 +17,9 @@ use proof::{Answer, Flaw};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
-    verify(args, output).unwrap_or_else(|exit| exit)
-}
-
-fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
+pub(crate) fn run(args: &Verify, output: &Output) -> Result<Exit, CommandError> {
     let help = "save the output of `tally calc EXPR --json`, or of `GET /v1/expressions/ID?certificate=true`, as UTF-8";
-    let answer: Answer = read_json_file(&args.answer, help, output)?;
+    let answer: Answer = read_json_file(&args.answer, help)?;
     let expression_text = args.expr.as_ref().or(answer.expression.as_ref());
     let platform_gave_up = answer
         .outcome
@@ -32,10 +28,7 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
     // The claim is the statement that is printed if the answer is verified.
     let (expression, claim) = match (expression_text, answer.http_request()) {
         (Some(text), _) => {
-            let expression = tally_expression::parse_with_calls(text).map_err(|error| {
-                output.diagnostics("expression", text, &error.diagnostics);
-                Exit::BadInput
-            })?;
+            let expression = crate::calc::parse_expression(text)?;
             let claim = format!("{expression} = {}", answer.outcome);
             (Some(expression), claim)
         }
@@ -45,14 +38,13 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
         // An HTTP answer without its request, which the check refuses.
         (None, None) if answer.response.is_some() => (None, String::new()),
         (None, None) => {
-            output.error(
+            return Err(CommandError::refusal(
                 "the file does not say which expression it answers",
-                Some("name it with --expr"),
-            );
-            return Err(Exit::BadInput);
+                "name it with --expr",
+            ));
         }
     };
-    let keys = load_public_keys(args, output)?;
+    let keys = load_public_keys(args)?;
 
     let (verdict, reason, exit) = match proof::check(&answer, expression.as_ref(), &keys) {
         Ok(()) => ("verified", claim, Exit::Pass),
@@ -85,24 +77,19 @@ fn describe_exchange(request: &HttpRequest, answer: &Answer) -> String {
     format!("{method} {target} with {} bytes gave {result}", body.len())
 }
 
-fn load_public_keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> {
+fn load_public_keys(args: &Verify) -> Result<PublicKeys, CommandError> {
     let help = "save the response to `GET /v1/keys`, and name that file with --keys";
     if let Some(path) = &args.keys {
-        return read_json_file(path, help, output);
+        return read_json_file(path, help);
     }
 
-    let mut client = gateway::connect(GatewayArgs { gateway: None }, help, output)?;
-    gateway::parse_reply(client.get("/v1/keys"), output)
+    let mut client = gateway::connect(GatewayArgs { gateway: None }, help)?;
+    gateway::parse_reply(client.get("/v1/keys"))
 }
 
-fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
-    let parsed = read_limited(path)
-        .map_err(|error| error.to_string())
-        .and_then(|text| parse(text.trim_start_matches(BYTE_ORDER_MARK)));
-    parsed.map_err(|error| {
-        output.error(&format!("{}: {error}", path.display()), Some(help));
-        Exit::BadInput
-    })
+fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str) -> Result<T, CommandError> {
+    let read = || parse(read_limited(path)?.trim_start_matches(BYTE_ORDER_MARK));
+    read().map_err(|cause| CommandError::refusal(cause, help).context(path.display()))
 }
 
 fn read_limited(path: &Path) -> io::Result<String> {
@@ -120,9 +107,9 @@ fn read_limited(path: &Path) -> io::Result<String> {
 }
 
 /// `curl -o` also saves a refusal, whose message says more than the parser's.
-fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Cause> {
     serde_json::from_str(text).map_err(|error| match gateway::Refusal::from_body(text.as_bytes()) {
-        Some(refusal) => format!("this is a refusal by the gateway: {}", refusal.message),
-        None => error.to_string(),
+        Some(refusal) => format!("this is a refusal by the gateway: {}", refusal.message).into(),
+        None => error.into(),
     })
 }

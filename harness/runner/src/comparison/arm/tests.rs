@@ -14,7 +14,7 @@ fn with(lines: &str) -> Experiment {
 const SERVICE: &str = "[target]\ncommand = [\"./orders\", \"{{ port }}\"]\n\
      [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"";
 
-fn parse(list: &[String], own: &Experiment) -> Result<Vec<Arm>, Vec<ArmError>> {
+fn parse(list: &[String], own: &Experiment) -> Result<Vec<Arm>, Vec<CommandError>> {
     Arm::parse_all(list, own, &|text| Arm::of_service(text, own))
 }
 

@@ -1,7 +1,7 @@
 //! What a topic that kills a node needs of its target, and how its trials decide the exit code.
 
 use tally_config::{Expectation, Metric, MetricRef, When};
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit};
 use tally_platform_target::Location;
 use tally_platform_target::deploy::{ClusterTarget, LOST_NODE_WORKERS, kind_workers};
 use tally_reports::{Arm, Claim, ClaimSubject};
@@ -11,7 +11,7 @@ use tally_runner::run::verdict;
 use super::Topic;
 
 /// Refuses such a topic on another target than kind, and beside other topics.
-pub(crate) fn check_selection(topics: &[&Topic], target: Location, output: &Output) -> Result<(), Exit> {
+pub(crate) fn check_selection(topics: &[&Topic], target: Location) -> Result<(), CommandError> {
     let Some(Topic { name, .. }) = topics.iter().find(|topic| topic.loses_node()) else {
         return Ok(());
     };
@@ -22,28 +22,25 @@ pub(crate) fn check_selection(topics: &[&Topic], target: Location, output: &Outp
     } else {
         return Ok(());
     };
-    output.error(
-        &format!("the topic `{name}` {problem}"),
-        Some(&format!(
-            "run `TALLY_KIND_CLUSTER=tally-ha tally evaluate --target kind --only {name}`"
-        )),
-    );
-    Err(Exit::BadInput)
+    Err(CommandError::refusal(
+        format!("the topic `{name}` {problem}"),
+        format!("run `TALLY_KIND_CLUSTER=tally-ha tally evaluate --target kind --only {name}`"),
+    ))
 }
 
 /// Refuses a cluster with too few workers, before anything is changed on it. `command` is that of this evaluation.
-pub(crate) fn check_cluster(cluster: &ClusterTarget, command: &str, output: &Output) -> Result<(), Exit> {
+pub(crate) fn check_cluster(cluster: &ClusterTarget, command: &str) -> Result<(), CommandError> {
     let name = cluster.kind_cluster.as_deref().unwrap_or_default();
     let Some(workers) = kind_workers(name).filter(|workers| *workers < LOST_NODE_WORKERS) else {
         return Ok(());
     };
-    output.error(
-        &format!("losing a node needs {LOST_NODE_WORKERS} worker nodes, and the kind cluster {name} has {workers}"),
-        Some(&format!(
-            "this creates another cluster: `TALLY_KIND_WORKERS={LOST_NODE_WORKERS} TALLY_KIND_CLUSTER={name}-ha {command}`"
-        )),
+    let problem = format!(
+        "losing a node needs {LOST_NODE_WORKERS} worker nodes, and the kind cluster {name} has {workers}"
     );
-    Err(Exit::Environment)
+    let help = format!(
+        "this creates another cluster: `TALLY_KIND_WORKERS={LOST_NODE_WORKERS} TALLY_KIND_CLUSTER={name}-ha {command}`"
+    );
+    Err(CommandError::environment(problem).with_help(help.as_str()))
 }
 
 /// The worst exit code of the trials, not counting that the baseline was slow or unavailable without its node.

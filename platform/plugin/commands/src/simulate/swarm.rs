@@ -16,7 +16,7 @@ use tally_simulated::{Coverage, Sometimes, twins};
 use super::threads::PLANTED;
 use super::threads::run_parallel;
 use super::trial::thread_cpu_time;
-use tally_output::{Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// The most failing seeds that are shown; several show whether they have one cause.
 const MAX_FAILURES_SHOWN: usize = 5;
@@ -179,14 +179,13 @@ fn summarize(swarm: &Swarm, total: &Total, wall_time: Duration, output: &Output)
         Exit::Unsafe
     };
     if total.seeds >= COVERAGE_MIN_SEEDS && total.failed.is_empty() && !undercovered.is_empty() {
-        output.error(
-            &format!(
-                "happened in fewer than {MIN_SEEDS_PER_EVENT} seeds: {}",
-                undercovered.join(", ")
-            ),
-            Some("a swarm in which these do not happen proves nothing about them; more seeds, or other odds"),
+        let problem = format!(
+            "happened in fewer than {MIN_SEEDS_PER_EVENT} seeds: {}",
+            undercovered.join(", ")
         );
-        exit = exit.worse(Exit::Fail);
+        let help =
+            "a swarm in which these do not happen proves nothing about them; more seeds, or other odds";
+        exit = exit.worse(output.report(CommandError::failed(problem).with_help(help)));
     }
 
     let failed: Vec<Value> = total
