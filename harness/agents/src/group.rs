@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_clients::LAG_FLOOR;
 use tally_config::Plan;
 use tally_core::Context;
 
+use crate::error::GroupError;
 use crate::hosts::AgentHosts;
 use crate::message::{Assignment, Data, Frame, Instruction, LaneReport, Status};
 use crate::process::AgentProcess;
@@ -68,7 +70,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// The first agent that fails, and why.
-    pub fn connect(&mut self, mut assignment: Assignment, plan: &Plan) -> Result<(), String> {
+    pub fn connect(&mut self, mut assignment: Assignment, plan: &Plan) -> Result<(), GroupError> {
         if let Some((address, others)) = self.hosts.addresses.split_first() {
             assignment.address = *address;
             assignment.others = others.to_vec();
@@ -85,10 +87,9 @@ impl AgentGroup {
             match with_agent_name(agent, agent.next_frame())? {
                 Frame::Status(Status::Ready(agent_hash)) if agent_hash == plan_hash => {}
                 Frame::Status(Status::Ready(_)) => {
-                    return Err(format!(
-                        "{} derived a different plan from the same seed, so it runs another build of Tally: deploy this one (`tally up`, deploy/image.sh)",
-                        agent.name
-                    ));
+                    return Err(GroupError::OtherPlan {
+                        agent: agent.name.clone(),
+                    });
                 }
                 other => return Err(unexpected(agent, &other)),
             }
@@ -106,7 +107,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// If an agent cannot be reached.
-    pub fn start(&self, updates: &[serde_json::Value]) -> Result<TrialStart, String> {
+    pub fn start(&self, updates: &[serde_json::Value]) -> Result<TrialStart, GroupError> {
         let start = TrialStart::after(START_DELAY);
         for agent in &self.agents {
             for update in updates {
@@ -188,7 +189,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// If something could not be removed.
-    pub fn stop(self) -> Result<(), String> {
+    pub fn stop(self) -> Result<(), Cause> {
         drop(self.agents);
         (self.hosts.remove)()
     }
@@ -278,20 +279,25 @@ impl AgentGroup {
     }
 }
 
-fn with_agent_name<T>(agent: &AgentProcess, result: Result<T, String>) -> Result<T, String> {
-    result.map_err(|error| format!("{}: {error}", agent.name))
+fn with_agent_name<T>(agent: &AgentProcess, result: Result<T, String>) -> Result<T, GroupError> {
+    result.map_err(|reason| lost(agent, reason))
 }
 
-fn unexpected(agent: &AgentProcess, frame: &Frame) -> String {
+fn unexpected(agent: &AgentProcess, frame: &Frame) -> GroupError {
     match frame {
-        Frame::Status(Status::Error(error)) => format!("{}: {error}", agent.name),
-        other => format!("{}: unexpected message: {other:?}", agent.name),
+        Frame::Status(Status::Error(reason)) => lost(agent, reason.clone()),
+        other => lost(agent, format!("unexpected message: {other:?}")),
     }
+}
+
+fn lost(agent: &AgentProcess, reason: String) -> GroupError {
+    let agent = agent.name.clone();
+    GroupError::Lost { agent, reason }
 }
 
 /// Agents start by their own wall clocks, so these must agree with the harness's to within the time at which a request
 /// counts as late.
-fn compare_clocks(agent: &AgentProcess) -> Result<(), String> {
+fn compare_clocks(agent: &AgentProcess) -> Result<(), GroupError> {
     // The shortest round trip so far, and the clock offset that it measured.
     let mut best = (u64::MAX, 0);
     for _ in 0..CLOCK_SAMPLES {
@@ -310,11 +316,10 @@ fn compare_clocks(agent: &AgentProcess) -> Result<(), String> {
     let (round_trip, offset) = best;
     let min_offset = offset.saturating_sub(round_trip / 2);
     if u128::from(min_offset) > LAG_FLOOR.as_nanos() {
-        return Err(format!(
-            "{}: its clock differs from the harness's by at least {:.1} ms: synchronise the clocks (chrony, NTP)",
-            agent.name,
-            min_offset as f64 / 1e6
-        ));
+        return Err(GroupError::Clock {
+            agent: agent.name.clone(),
+            min_offset_ms: min_offset as f64 / 1e6,
+        });
     }
     Ok(())
 }

@@ -3,6 +3,10 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
+use tally_base::Cause;
+
+use crate::error::GroupError;
+
 /// The hosts of one trial's agents.
 pub struct AgentHosts {
     /// For each agent, a name to show and the command whose standard streams are those of the agent.
@@ -10,7 +14,7 @@ pub struct AgentHosts {
     /// Where agents reach the system under test; empty if they use the same addresses as the harness.
     pub addresses: Vec<SocketAddr>,
     /// Removes the resources that were created for the agents; the error names what is left.
-    pub remove: Box<dyn FnOnce() -> Result<(), String> + Send + Sync>,
+    pub remove: Box<dyn FnOnce() -> Result<(), Cause> + Send + Sync>,
 }
 
 impl std::fmt::Debug for AgentHosts {
@@ -24,9 +28,8 @@ impl AgentHosts {
     ///
     /// # Errors
     /// If this program's file is not found.
-    pub fn child_processes(count: u32) -> Result<Self, String> {
-        let program =
-            std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
+    pub fn child_processes(count: u32) -> Result<Self, GroupError> {
+        let program = std::env::current_exe().map_err(GroupError::NoProgram)?;
         let child = |_| {
             let mut command = Command::new(&program);
             command.args(["serve", "agent"]);

@@ -26,6 +26,7 @@
 //! hands to the load. `AgentGroup::wait` returns when both have sent their share or are lost.
 
 mod agent;
+mod error;
 mod group;
 mod hosts;
 mod message;
@@ -35,6 +36,7 @@ mod seal;
 mod trial_start;
 
 pub use agent::{Harness, serve};
+pub use error::GroupError;
 pub use group::AgentGroup;
 pub use hosts::{AgentHosts, attach};
 pub use message::{Assignment, Data, LaneReport};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tally_supervisor::Poller;
 
+use super::error::GroupError;
 use super::message::{Frame, Instruction, Status};
 use super::outbox::FrameChecksum;
 
@@ -44,14 +45,17 @@ pub(super) struct AgentProcess {
 }
 
 impl AgentProcess {
-    pub(super) fn start(name: String, command: &mut Command) -> Result<Self, String> {
+    pub(super) fn start(name: String, command: &mut Command) -> Result<Self, GroupError> {
         // In its own process group, because Ctrl-C should reach only the harness, which still needs the agent's reports.
         let command = command.process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| format!("{name} cannot be started: {error}"))?;
+            .map_err(|source| GroupError::NotStarted {
+                agent: name.clone(),
+                source,
+            })?;
         let (frame_sender, frames) = sync_channel(FRAME_QUEUE_CAPACITY);
         let stderr_tail = StderrTail::default();
         if let Some(pipe) = child.stdout.take() {

@@ -16,7 +16,7 @@ use std::time::Instant;
 use tally_config::Plan;
 use tally_history::{Environment, Function, Metric, RunReader, RunStart, RunWriter, Window};
 
-type Failure = Box<dyn std::error::Error>;
+type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// As long as three certificates of four replicas.
 const CERTIFICATE: usize = 480;

@@ -22,7 +22,7 @@ pub(crate) fn plug_into(mut registry: Registry) -> Registry {
     tally_platform_history::register(&mut registry.history);
     registry.format = registry.format.with_plugin(&tally_platform_config::Platform);
     registry.reports.push(&tally_platform_reports::Platform);
-    registry.check_files = Some(tally_platform_target::check_function_files);
+    registry.check_files = Some(|experiment| Ok(tally_platform_target::check_function_files(experiment)?));
     registry
 }
 

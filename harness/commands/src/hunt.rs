@@ -30,10 +30,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use serde_json::json;
+use tally_base::Cause;
 use tally_config::parse_duration;
 use tally_config::{Experiment, Feature, Service, TargetKind};
 use tally_core::Capability;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 use self::allowed::{Allowed, DISK_FAIL, POWER_LOSS, STORAGE_KINDS};
 use self::backoff::Backoff;

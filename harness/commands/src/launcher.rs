@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_config::{Environment, Experiment, Plan, Service, TargetKind, Touch};
 use tally_container_target::{DockerTarget, compose_footprint, register_compose_secrets};
 use tally_host::{ProgramsTarget, UrlTarget};
@@ -65,7 +66,7 @@ impl Launcher for Services {
         }
     }
 
-    fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, Cause> {
         let service = trial.experiment.service().ok_or("no service is tested")?;
         tally_kubernetes_target::start_agents(service, count, limit, trial)
     }

@@ -1,6 +1,7 @@
 //! `tally serve ROLE`: the helper processes that a run starts from this executable.
 
 use clap::{Args, ValueEnum};
+use tally_base::Cause;
 use tally_output::Exit;
 
 /// The flags of `tally serve`.
@@ -28,10 +29,10 @@ pub enum Role {
 pub fn run(args: &Serve) -> Exit {
     tally_log::init("warn", tally_log::Format::Plain);
     let result = match args.role {
-        Role::Agent => tally_agents::serve(tally_load::work),
-        Role::Driver => tally_load::serve_driver().map_err(|error| error.to_string()),
+        Role::Agent => tally_agents::serve(tally_load::work).map_err(Cause::from),
+        Role::Driver => tally_load::serve_driver().map_err(Cause::from),
         Role::NodeAgent => tally_container_target::serve(),
-        Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
+        Role::Keeper => tally_programs::serve().map_err(Cause::from),
     };
     if let Err(error) = result {
         tracing::error!(role = ?args.role, "{error}");

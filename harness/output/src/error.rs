@@ -3,12 +3,9 @@
 use std::fmt::Display;
 use std::path::Path;
 
-use tally_base::Diagnostic;
+use tally_base::{Cause, Diagnostic};
 
 use crate::Exit;
-
-/// Any error. A text converts into one too.
-pub type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// Why a command could not do its work. The variant says what is at fault, and so picks the exit code.
 ///

@@ -57,4 +57,4 @@ pub use restart::{Restart, Restarts};
 pub use sandbox::{Sandbox, User};
 pub use sites::read_sites;
 pub use supervisor::interference::record as record_interference;
-pub use supervisor::{Exited, GRACE, end_leftovers, last_lines, leftovers, run_once, serve};
+pub use supervisor::{Exited, GRACE, OnceError, end_leftovers, last_lines, leftovers, run_once, serve};

@@ -26,7 +26,7 @@ use crate::message::Assignment;
 use crate::{access, sandbox};
 
 pub use log::last_lines;
-pub use once::{Exited, run_once};
+pub use once::{Exited, OnceError, run_once};
 pub use program::GRACE;
 
 const INSTRUCTION_CAPACITY: usize = 16;

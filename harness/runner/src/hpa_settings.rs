@@ -5,6 +5,7 @@
 //! pods. This assumes that the load does not depend on how it is served. That is false while pods were overloaded: they then used
 //! less than the load demanded.
 
+mod error;
 mod pod_counts;
 mod record;
 #[cfg(test)]
@@ -20,6 +21,7 @@ use tally_scaling::hpa::{
     AverageObject, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Selector,
 };
 
+pub use error::WhatIfError;
 use pod_counts::PodCounts;
 use record::{Record, RecordedSync, Size};
 
@@ -84,15 +86,10 @@ pub struct Row {
 ///
 /// # Errors
 /// If the record is incomplete, or some settings cannot be modelled.
-pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Result<WhatIf, String> {
+pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Result<WhatIf, WhatIfError> {
     let record = Record::of(lines)?;
-    let compat = Compat::parse(&record.version).ok_or_else(|| {
-        let known = Compat::NAMES;
-        format!(
-            "Kubernetes {:?} is not modelled; supported versions: {known}",
-            record.version
-        )
-    })?;
+    let compat =
+        Compat::parse(&record.version).ok_or_else(|| WhatIfError::Version(record.version.clone()))?;
 
     let recorded_hpa = AverageObject::read(&record.spec, compat)?;
     let reproduced_decisions = count_reproduced_decisions(&recorded_hpa, &record);
@@ -103,8 +100,11 @@ pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Resu
         spec: record.spec.clone(),
     };
     for Settings { name, spec } in [&same_settings].into_iter().chain(&alternatives.settings) {
-        let with_name = |problem: String| format!("{name}: {problem}");
-        let hpa = AverageObject::read(spec, compat).map_err(with_name)?;
+        let with_name = |source| WhatIfError::Settings {
+            name: name.clone(),
+            source: Box::new(source),
+        };
+        let hpa = AverageObject::read(spec, compat).map_err(|error| with_name(error.into()))?;
         let simulate = |period| PodCounts::simulate(&hpa, &record, period).map_err(with_name);
         rows.push(simulate(None)?.row(name, &record, &recorded_hpa));
         if let Some(seconds) = alternatives.sync_period {

@@ -12,7 +12,7 @@ pub struct Registry {
     /// The plug-ins of reports.
     pub reports: Vec<&'static dyn tally_reports::Sections>,
     /// Checks the files that an experiment names for a plug-in's system.
-    pub check_files: Option<fn(&tally_config::Experiment) -> Result<(), String>>,
+    pub check_files: Option<fn(&tally_config::Experiment) -> Result<(), tally_base::Cause>>,
 }
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();

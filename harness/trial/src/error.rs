@@ -47,6 +47,16 @@ impl TrialError {
         }
     }
 
+    /// The system under test did not come up, for this reason.
+    pub fn setup(cause: impl std::fmt::Display) -> Self {
+        Self::Setup(cause.to_string())
+    }
+
+    /// This machine lacks something, as `cause` says.
+    pub fn environment(cause: impl std::fmt::Display) -> Self {
+        Self::Environment(cause.to_string())
+    }
+
     /// As the error of a command: bad input with its remedy, or else what `otherwise` makes of it.
     pub fn refusal_or(self, otherwise: impl FnOnce(Self) -> CommandError) -> CommandError {
         match self {

@@ -11,7 +11,7 @@ pub struct Ended {
     /// The trial's result, or why there is none.
     pub result: Result<TrialResult, TrialError>,
     /// What could not be stopped, removed or restored.
-    pub cleanup: Result<(), String>,
+    pub cleanup: Result<(), tally_base::Cause>,
 }
 
 impl From<Result<TrialResult, TrialError>> for Ended {

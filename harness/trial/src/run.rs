@@ -81,7 +81,7 @@ fn run_load(
         Some(agents) => {
             let routes = load.agent_routes(deployment.moving_endpoints());
             let updates: Vec<_> = load.agent_setup().into_iter().chain(routes).collect();
-            agents.start(&updates).map_err(TrialError::Setup)?
+            agents.start(&updates).map_err(TrialError::setup)?
         }
         None => load.connect()?,
     };
@@ -129,14 +129,17 @@ fn start_agents(
             }
             _ => deployment.agent_hosts(count, limit),
         };
-        (hosts, "in the cluster")
+        (hosts.map_err(TrialError::setup)?, "in the cluster")
     } else {
-        (AgentHosts::child_processes(count), "on this host")
+        (
+            AgentHosts::child_processes(count).map_err(TrialError::setup)?,
+            "on this host",
+        )
     };
     let connected = group
-        .insert(AgentGroup::on(hosts.map_err(TrialError::Setup)?))
+        .insert(AgentGroup::on(hosts))
         .connect(assignment, trial.plan);
-    connected.map_err(TrialError::Setup)?;
+    connected.map_err(TrialError::setup)?;
     trial.step(&format!("{count} agent(s) ready, {place}"));
     Ok(())
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use tally_agents::{AgentHosts, Data, LaneReport, TrialStart};
+use tally_base::Cause;
 use tally_core::Capabilities;
 use tally_history::{FaultRecord, Sample};
 
@@ -49,8 +50,8 @@ pub trait Deployment: Sync {
     ///
     /// # Errors
     /// If they do not start, or if it has no cluster.
-    fn agent_hosts(&self, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
-        Err("the target is not on a cluster: leave out --in-cluster".to_owned())
+    fn agent_hosts(&self, _count: u32, _limit: Duration) -> Result<AgentHosts, Cause> {
+        Err("the target is not on a cluster: leave out --in-cluster".into())
     }
 
     /// Where agents in the cluster reach each endpoint now; empty unless that can change. Does not block.
@@ -155,7 +156,7 @@ pub trait Deployment: Sync {
     ///
     /// # Errors
     /// A description of what could not be stopped or restored.
-    fn stop(self: Box<Self>) -> Result<(), String>;
+    fn stop(self: Box<Self>) -> Result<(), Cause>;
 }
 
 /// The requests of a trial: sends them, from this process or through agents, and records their results.

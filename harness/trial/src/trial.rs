@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tally_agents::{AgentHosts, Agents, TrialStart};
+use tally_base::Cause;
 use tally_config::{Experiment, Plan};
 use tally_core::{Context, FaultSpans, Silent};
 use tally_history::{FaultRecord, RunWriter, TrialWriter};
@@ -34,8 +35,8 @@ pub trait Runner: Sync {
     ///
     /// # Errors
     /// If they do not start.
-    fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
-        Err("this command starts no agents".to_owned())
+    fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, Cause> {
+        Err("this command starts no agents".into())
     }
     /// Gets the current figures, several times a second.
     fn on_figures(&self, _figures: Figures) {}

@@ -34,7 +34,7 @@ pub use compat::Compat;
 pub use condition::{Condition, ConditionType, Conditions, Reason};
 pub use history::{Event, History, Recommendation};
 pub use metric::{Metric, MetricError, PodReading, PodTarget, Proposal, TotalTarget};
-pub use object::{AverageObject, ExternalObject, current_averages, parse_milli};
+pub use object::{AverageObject, ExternalObject, ObjectError, current_averages, parse_milli};
 pub use pods::{PodSample, PodState};
 pub use policy::HpaPolicy;
 pub use proposal::{Proposals, propose};

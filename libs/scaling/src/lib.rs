@@ -48,4 +48,4 @@ pub use forecast::{LoadForecast, ServiceTime};
 pub use panel::{Decisions, PolicySet};
 pub use policy::*;
 pub use settings::{Bounds, HpaMetric, HpaRules, HpaVersion, Rules, Scaler};
-pub use signal::{Interval, Reading, Signal};
+pub use signal::{Interval, Reading, Signal, SignalError};

@@ -8,7 +8,7 @@ use crate::filter::LoadFilter;
 use crate::peak::SlidingMax;
 use crate::service::{Completions, ServiceFilter};
 use crate::station::Station;
-use crate::{Interval, Rules, Signal};
+use crate::{Interval, Rules, Signal, SignalError};
 
 /// The filters for the arrival rate and the service time, fed from the reports in the signals.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ impl Estimator {
     ///
     /// # Errors
     /// Why no decision is possible: the report is unusable, or there has been none for too long.
-    pub(crate) fn learn(&mut self, signal: &Signal) -> Result<Option<Interval>, String> {
+    pub(crate) fn learn(&mut self, signal: &Signal) -> Result<Option<Interval>, SignalError> {
         if let Some(interval) = signal.usable_interval()? {
             self.record(signal, &interval);
             return Ok(Some(interval));
@@ -54,10 +54,7 @@ impl Estimator {
         let last = *self.last_report.get_or_insert(signal.now);
         let age = signal.now.since(last);
         if age > self.interval * Self::MAX_MISSED_REPORTS {
-            return Err(format!(
-                "no report of the layer's work for {} ms",
-                age.as_millis()
-            ));
+            return Err(SignalError::NoReport(age));
         }
         Ok(None)
     }

@@ -57,7 +57,7 @@ impl Decision {
     }
 
     /// Keeps the last decision, because the input is unusable.
-    pub(crate) fn hold(wanted: u32, reason: &str) -> Self {
+    pub(crate) fn hold(wanted: u32, reason: impl std::fmt::Display) -> Self {
         Self {
             wanted,
             held: true,

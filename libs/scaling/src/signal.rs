@@ -4,6 +4,43 @@ use std::time::Duration;
 
 use tally_base::Instant;
 
+/// Why a policy cannot decide on a signal, and holds its last decision.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum SignalError {
+    /// The queue did not respond.
+    #[error("the depth of the layer is unknown")]
+    NoReading,
+    /// The newest reading is too old.
+    #[error("the depth is {} ms old, older than {} ms", age.as_millis(), limit.as_millis())]
+    StaleReading {
+        /// Its age.
+        age: Duration,
+        /// The age that it may have.
+        limit: Duration,
+    },
+    /// The scheduler has been silent for this long.
+    #[error("no report of the layer's work for {} ms", .0.as_millis())]
+    NoReport(Duration),
+    /// The report cannot be parsed. Every layer gets a copy of this, so it has the parser's error as text.
+    #[error("the report cannot be read: {0}")]
+    Unreadable(String),
+    /// The report's time went backwards.
+    #[error("the report is older than the one before")]
+    OutOfOrder,
+    /// A total is lower than in the report before.
+    #[error("the counters of the report went backwards")]
+    CountersFell,
+    /// The interval has no length.
+    #[error("the report covers no time")]
+    EmptyInterval,
+    /// This sum of squares is negative or not finite.
+    #[error("the squares of the service times are {0}")]
+    ImpossibleSquares(f64),
+    /// The waiting time exceeds the latency, of which it is a part.
+    #[error("tasks waited longer than they took")]
+    ImpossibleWait,
+}
+
 /// The depth of a layer at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reading {
@@ -53,18 +90,15 @@ impl Interval {
     ///
     /// # Errors
     /// It has no length, or its numbers contradict each other.
-    pub fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), SignalError> {
         if self.length.is_zero() {
-            return Err("the report covers no time".to_owned());
+            return Err(SignalError::EmptyInterval);
         }
         if !self.busy_squares.is_finite() || self.busy_squares < 0.0 {
-            return Err(format!(
-                "the squares of the service times are {}",
-                self.busy_squares
-            ));
+            return Err(SignalError::ImpossibleSquares(self.busy_squares));
         }
         if self.response < self.waiting {
-            return Err("tasks waited longer than they took".to_owned());
+            return Err(SignalError::ImpossibleWait);
         }
         Ok(())
     }
@@ -80,7 +114,7 @@ pub struct Signal {
     /// The newest reading; none if the queue did not respond.
     pub reading: Option<Reading>,
     /// The layer's statistics if there is a new report, or why that report is invalid.
-    pub interval: Option<Result<Interval, String>>,
+    pub interval: Option<Result<Interval, SignalError>>,
     /// The p90 time from requested to ready among recently started sets; none if no set was started.
     pub start_delay: Option<Duration>,
     /// Sets that take tasks.
@@ -94,7 +128,7 @@ impl Signal {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn usable_interval(&self) -> Result<Option<Interval>, String> {
+    pub fn usable_interval(&self) -> Result<Option<Interval>, SignalError> {
         match &self.interval {
             None => Ok(None),
             Some(Err(error)) => Err(error.clone()),
@@ -106,17 +140,14 @@ impl Signal {
     ///
     /// # Errors
     /// Why a policy cannot decide: there is no reading, or it is older than `stale_after`.
-    pub fn backlog(&self, stale_after: Duration) -> Result<u64, String> {
-        let Some(reading) = self.reading else {
-            return Err("the depth of the layer is unknown".to_owned());
-        };
+    pub fn backlog(&self, stale_after: Duration) -> Result<u64, SignalError> {
+        let reading = self.reading.ok_or(SignalError::NoReading)?;
         let age = self.now.since(reading.at);
         if age > stale_after {
-            return Err(format!(
-                "the depth is {} ms old, older than {} ms",
-                age.as_millis(),
-                stale_after.as_millis()
-            ));
+            return Err(SignalError::StaleReading {
+                age,
+                limit: stale_after,
+            });
         }
         Ok(reading.visible.saturating_add(reading.in_flight))
     }

@@ -17,7 +17,7 @@ use layer::{Layer, Rng};
 use tally_base::Instant;
 use tally_scaling::filter::LoadFilter;
 use tally_scaling::service::{Completions, ServiceFilter};
-use tally_scaling::{Bounds, Interval, Kalman, Policy, Reading, Rules, Signal};
+use tally_scaling::{Bounds, Interval, Kalman, Policy, Reading, Rules, Signal, SignalError};
 
 const SEEDS: std::ops::Range<u64> = 0..20;
 
@@ -310,7 +310,7 @@ fn a_signal_that_is_unusable_holds_with_a_reason() {
         (2, Ok(nan)),
         (3, Ok(inconsistent)),
         (4, Ok(none)),
-        (5, Err("backwards".to_owned())),
+        (5, Err(SignalError::CountersFell)),
     ] {
         let decision = policy.decide(&signal(second, Some(bad)));
         assert!(decision.held && decision.why.contains("holding"), "{decision:?}");

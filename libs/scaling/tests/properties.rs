@@ -5,8 +5,8 @@ use std::time::Duration;
 use proptest::prelude::*;
 use tally_base::Instant;
 use tally_scaling::{
-    Bounds, Interval, LoadForecast, Policy, PolicySet, Reading, Rules, Scaler, Signal, Threshold,
-    ThresholdReport, policy,
+    Bounds, Interval, LoadForecast, Policy, PolicySet, Reading, Rules, Scaler, Signal, SignalError,
+    Threshold, ThresholdReport, policy,
 };
 
 const DOWN_AFTER: Duration = Duration::from_secs(10);
@@ -61,7 +61,7 @@ fn scaler() -> impl Strategy<Value = Scaler> {
 }
 
 /// A report that may be missing, contradictory, or of absurd size.
-fn arbitrary_interval() -> impl Strategy<Value = Option<Result<Interval, String>>> {
+fn arbitrary_interval() -> impl Strategy<Value = Option<Result<Interval, SignalError>>> {
     let count = || prop_oneof![0..100_u64, Just(u64::MAX)];
     let squares = prop_oneof![
         0.0..1.0_f64,
@@ -85,7 +85,7 @@ fn arbitrary_interval() -> impl Strategy<Value = Option<Result<Interval, String>
     prop_oneof![
         3 => Just(None),
         3 => interval.prop_map(|interval| Some(Ok(interval))),
-        1 => Just(Some(Err("it cannot be read".to_owned()))),
+        1 => Just(Some(Err(SignalError::OutOfOrder))),
     ]
 }
 

@@ -47,7 +47,7 @@ fn an_agent_with_another_plan_is_refused() {
         let frames = [ready, error].map(|note| Frame::Status(note).encode());
         std::fs::write(&file, frames.concat()).unwrap();
         let mut group = AgentGroup::on(readers(&[file]));
-        group.connect(assignment.clone(), &plan).unwrap_err()
+        group.connect(assignment.clone(), &plan).unwrap_err().to_string()
     };
     let other = connect(&"0".repeat(64));
     assert!(

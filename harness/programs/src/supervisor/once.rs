@@ -35,6 +35,29 @@ impl Exited {
     }
 }
 
+/// Why a command did not run to its end.
+#[derive(Debug, thiserror::Error)]
+pub enum OnceError {
+    /// The command cannot be resolved.
+    #[error(transparent)]
+    Command(#[from] crate::program::StartError),
+    /// Its supervisor cannot be started.
+    #[error(transparent)]
+    Supervisor(#[from] io::Error),
+    /// Its supervisor, which is another process, has reported this.
+    #[error("{0}")]
+    Reported(String),
+    /// Its supervisor has exited without a report.
+    #[error("its supervisor was killed")]
+    SupervisorKilled,
+    /// The caller has cancelled.
+    #[error("it was interrupted")]
+    Interrupted,
+    /// It was killed after this time.
+    #[error("it did not exit within {0:?}")]
+    TimedOut(Duration),
+}
+
 /// Runs the command of `program` to its end.
 ///
 /// # Errors
@@ -43,10 +66,9 @@ pub fn run_once(
     program: &Program,
     timeout: Duration,
     is_cancelled: &dyn Fn() -> bool,
-) -> Result<Exited, String> {
-    let line = program.command_line().map_err(|error| error.to_string())?;
-    let mut supervisor =
-        super::start(&Assignment::Once(line), Path::new("/dev/null")).map_err(|error| error.to_string())?;
+) -> Result<Exited, OnceError> {
+    let line = program.command_line()?;
+    let mut supervisor = super::start(&Assignment::Once(line), Path::new("/dev/null"))?;
     let mut messages = child::messages::<Result<Exited, String>>(&mut supervisor);
     let (sender, results) = sync_channel(1);
     std::thread::spawn(move || messages.next().map(|result| sender.send(result)));
@@ -54,11 +76,11 @@ pub fn run_once(
     let deadline = Instant::now() + timeout;
     let result = loop {
         match results.recv_timeout(POLL_INTERVAL) {
-            Ok(result) => break result,
-            Err(RecvTimeoutError::Disconnected) => break Err("its supervisor was killed".to_owned()),
-            Err(RecvTimeoutError::Timeout) if is_cancelled() => break Err("it was interrupted".to_owned()),
+            Ok(result) => break result.map_err(OnceError::Reported),
+            Err(RecvTimeoutError::Disconnected) => break Err(OnceError::SupervisorKilled),
+            Err(RecvTimeoutError::Timeout) if is_cancelled() => break Err(OnceError::Interrupted),
             Err(RecvTimeoutError::Timeout) if Instant::now() >= deadline => {
-                break Err(format!("it did not exit within {timeout:?}"));
+                break Err(OnceError::TimedOut(timeout));
             }
             Err(RecvTimeoutError::Timeout) => {}
         }

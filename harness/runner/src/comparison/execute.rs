@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use tally_base::Cause;
 use tally_config::{CompareOrder, Experiment};
 use tally_history::{ArmRecord, ArmTrial, ComparisonStart, ComparisonWriter, Gate, RunStatus};
 
@@ -9,7 +10,7 @@ use super::arm::Arm;
 use super::decision::{exit_of, needs_another_pair};
 use super::order::{Slot, slots};
 use crate::run::{Finished, Interrupt, Settings, execute, no_place_for_runs, not_recorded, set_flags};
-use tally_output::{Cause, Exit, Output};
+use tally_output::{Exit, Output};
 
 /// An experiment and its arms, read and checked.
 #[derive(Debug)]

@@ -10,6 +10,7 @@ use tally_base::Instant;
 use tally_scaling::hpa::{AverageObject, State, reconcile, record_scale_write};
 use tally_scaling::{Bounds, Interval, LoadForecast, Reading, Rules, Scaler, Signal, policy};
 
+use super::error::WhatIfError;
 use super::record::{FIRST_SAMPLE_DELAY, Record, RecordedSync, Size};
 use super::{Row, load_over_target, metrics, scale};
 
@@ -46,7 +47,7 @@ impl PodCounts {
         hpa: &AverageObject,
         record: &Record,
         period: Option<u64>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, WhatIfError> {
         let mut state = State::default();
         Self::simulate_with(hpa, record, period, |now, sync, pods| {
             let readings = metrics(hpa, sync, pods);
@@ -55,7 +56,7 @@ impl PodCounts {
                 return Ok(pods.wanted);
             };
             if let Some(error) = outcome.error() {
-                return Err(format!("its metric was not recorded: {}", error.message));
+                return Err(WhatIfError::Metric(error.clone()));
             }
             let write_succeeded = true;
             record_scale_write(&hpa.spec, &mut state, now, &outcome, write_succeeded);
@@ -69,8 +70,8 @@ impl PodCounts {
         hpa: &AverageObject,
         record: &Record,
         period: Option<u64>,
-        mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, String>,
-    ) -> Result<Self, String> {
+        mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, WhatIfError>,
+    ) -> Result<Self, WhatIfError> {
         let (reconcile_times, lookahead) = match period {
             // A recorded value existed before the live autoscaler read it, on average for half a period. So the
             // simulation reads that far ahead in the record.
@@ -219,7 +220,7 @@ pub(super) fn with_policy(
     scaler: Scaler,
     recorded: &AverageObject,
     record: &Record,
-) -> Result<PodCounts, String> {
+) -> Result<PodCounts, WhatIfError> {
     let bounds = Bounds {
         min: recorded.spec.min.max(1) as u32,
         max: recorded.spec.max as u32,

@@ -10,6 +10,7 @@ use tally_history::{PodState, WorkloadFact, WorkloadLine};
 use tally_scaling::hpa::{PodTarget, current_averages};
 
 use super::POD_RESOURCE_REQUEST;
+use super::error::WhatIfError;
 
 /// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler updates its status.
 const MAX_DECISION_SPREAD: u64 = 1_000_000_000;
@@ -166,7 +167,7 @@ pub(super) struct Record {
 
 impl Record {
     /// Reads the lines of a trial.
-    pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
+    pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, WhatIfError> {
         let mut version = String::new();
         let mut autoscaler = None;
         let mut statuses = Vec::new();
@@ -183,7 +184,7 @@ impl Record {
                 WorkloadFact::Rule { name, spec } => {
                     let previous = autoscaler.replace((name.clone(), spec.clone()));
                     if previous.is_some_and(|(_, previous_spec)| previous_spec != *spec) {
-                        return Err("the settings of its autoscaler were changed during the trial".into());
+                        return Err(WhatIfError::SpecChanged);
                     }
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
@@ -200,14 +201,14 @@ impl Record {
             }
         }
 
-        let (name, spec) = autoscaler.ok_or("the workload had no HorizontalPodAutoscaler")?;
+        let (name, spec) = autoscaler.ok_or(WhatIfError::NoAutoscaler)?;
         let syncs: Vec<RecordedSync> = statuses
             .into_iter()
             .map(|(at, desired, metrics)| RecordedSync::new(at, desired, metrics, &sizes))
             .filter(|sync| !sync.readings.is_empty())
             .collect();
         if syncs.is_empty() {
-            return Err("its autoscaler read no metric during the trial".into());
+            return Err(WhatIfError::NoReadings);
         }
 
         startup_times.sort_unstable();

@@ -133,7 +133,9 @@ fn busy_pods_are_not_taken_for_idle_ones() {
 fn what_cannot_be_modelled_is_named() {
     let other = |spec| {
         let name = "other.yaml".into();
-        try_settings(&record(), &only(Settings { name, spec })).unwrap_err()
+        try_settings(&record(), &only(Settings { name, spec }))
+            .unwrap_err()
+            .to_string()
     };
     let mut object = spec(60, 8);
     object["metrics"] = json!([{ "type": "Object", "object": {} }]);
@@ -146,7 +148,7 @@ fn what_cannot_be_modelled_is_named() {
         .into_iter()
         .filter(|line| !matches!(line.fact, WorkloadFact::Rule { .. }));
     let problem = try_settings(&without.collect::<Vec<_>>(), &Alternatives::default()).unwrap_err();
-    assert!(problem.contains("no HorizontalPodAutoscaler"));
+    assert!(problem.to_string().contains("no HorizontalPodAutoscaler"));
 }
 
 fn only(settings: Settings) -> Alternatives {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tally_base::Cause;
 use tally_config::{COPIES, Experiment, Plan};
 use tally_history::{Document, Environment, RunStart, RunWriter, keep_data};
 
@@ -13,7 +14,7 @@ use super::repeat::of_trial;
 use super::repro;
 use super::settings::Settings;
 use super::trial::TrialRun;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// Runs every trial and writes a run directory with the verdict.
 pub fn execute(

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tally_base::Cause;
 use tally_clients::LoadError;
 use tally_config::Plan;
 use tally_history::{HistoryError, TrialReader};
@@ -11,7 +12,7 @@ use super::checking::check_options;
 use super::claims::{Extent, of_checkers};
 use super::report_data::check_line;
 use super::verdict::verdict;
-use tally_output::{Cause, CommandError, Exit};
+use tally_output::{CommandError, Exit};
 
 /// An exit code and its error message.
 pub(super) type Failure = (Exit, String);
@@ -68,7 +69,7 @@ pub(super) fn with_record(problem: &TrialError, trial_directory: &Path, plan: &P
 }
 
 /// Adds the problems of cleaning up to that of the trial; both are reported.
-pub(super) fn with_cleanup((exit, problem): Failure, cleanup: Result<(), String>) -> Failure {
+pub(super) fn with_cleanup((exit, problem): Failure, cleanup: Result<(), Cause>) -> Failure {
     match cleanup {
         Ok(()) => (exit, problem),
         Err(cleanup_problem) => (

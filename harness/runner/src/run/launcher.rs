@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_config::{Experiment, Plan, Service, Touch};
 use tally_trial::{AgentHosts, System, Trial, TrialError};
 
@@ -21,7 +22,7 @@ pub trait Launcher: Debug + Send + Sync {
     ///
     /// # Errors
     /// Why it cannot run here.
-    fn check(&self, _experiment: &Experiment) -> Result<(), String> {
+    fn check(&self, _experiment: &Experiment) -> Result<(), TrialError> {
         Ok(())
     }
 
@@ -56,8 +57,8 @@ pub trait Launcher: Debug + Send + Sync {
     ///
     /// # Errors
     /// Why they did not start.
-    fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
-        Err("no service is tested".to_owned())
+    fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, Cause> {
+        Err("no service is tested".into())
     }
 
     /// The flags of `tally run` that select this launcher again.

@@ -5,6 +5,7 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_config::{Experiment, Plan};
 use tally_core::Context as _;
 use tally_history::{FaultRecord, HistoryError, RunWriter, TrialWriter, remove_data};
@@ -77,9 +78,10 @@ impl TrialRun<'_> {
         // A trial that was cut short has not passed.
         let passed = judgement.exit() == Exit::Pass && !self.interrupt.is_set();
         if cleanup.is_ok() && passed && !self.settings.keep_data {
-            cleanup = remove_data(&self.run.data_directory(self.number)).map_err(|error| error.to_string());
+            cleanup = remove_data(&self.run.data_directory(self.number)).map_err(Cause::from);
         }
-        if let Err(error) = cleanup {
+        if let Err(cause) = cleanup {
+            let error = cause.to_string();
             judgement.warnings.push(warning(
                 Reason::Cleanup,
                 &error,
@@ -178,7 +180,7 @@ impl Runner for Hooks<'_> {
         self.watch.fault_ended(fault);
     }
 
-    fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, Cause> {
         self.launcher.agent_hosts(trial, count, limit)
     }
 

@@ -16,6 +16,7 @@ mod server;
 
 use std::process::Command;
 
+use crate::error::EngineError;
 use crate::owner::{OWNER, OWNER_LABEL};
 pub(crate) use client::{Agent, RoundTrips};
 pub use holder::POD_VARIABLE;
@@ -30,7 +31,7 @@ pub use server::serve;
 ///
 /// # Errors
 /// If its image cannot be built.
-pub fn in_docker(name: &str) -> Result<Command, String> {
+pub fn in_docker(name: &str) -> Result<Command, EngineError> {
     let mut command =
         crate::command::docker(&["run", "--rm", "--interactive", "--read-only", "--log-driver=none"]);
     // A daemon with `userns-remap` allows the host's PID and network namespaces only with `--userns=host`.

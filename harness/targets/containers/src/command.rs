@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::error::EngineError;
+
 /// How long a daemon may take for one call, such as storing an image.
 const TIMEOUT: Duration = Duration::from_mins(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -23,7 +25,7 @@ pub fn docker(arguments: &[&str]) -> Command {
 }
 
 /// Runs a command to its end, and kills it once `should_abort`.
-pub(crate) fn run(command: &mut Command, should_abort: &dyn Fn() -> bool) -> Result<Output, String> {
+pub(crate) fn run(command: &mut Command, should_abort: &dyn Fn() -> bool) -> Result<Output, EngineError> {
     run_with_input(command, Vec::new(), should_abort)
 }
 
@@ -32,7 +34,7 @@ pub(crate) fn run_with_input(
     command: &mut Command,
     input: Vec<u8>,
     should_abort: &dyn Fn() -> bool,
-) -> Result<Output, String> {
+) -> Result<Output, EngineError> {
     let arguments: Vec<_> = command.get_args().map(std::ffi::OsStr::to_string_lossy).collect();
     tracing::debug!(
         "running {} {}",
@@ -40,8 +42,10 @@ pub(crate) fn run_with_input(
         tally_secrets::redact(&tally_secrets::mask(&arguments.join(" ")))
     );
 
-    communicate(command, input, should_abort)
-        .map_err(|error| format!("`{}`: {error}", command.get_program().display()))
+    communicate(command, input, should_abort).map_err(|source| EngineError::NotRun {
+        program: command.get_program().display().to_string(),
+        source,
+    })
 }
 
 fn communicate(command: &mut Command, input: Vec<u8>, should_abort: &dyn Fn() -> bool) -> io::Result<Output> {
@@ -99,7 +103,7 @@ pub(crate) fn read_from_start(mut file: &File) -> io::Result<Vec<u8>> {
 }
 
 /// Like [`run`], but kills the command after [`TIMEOUT`].
-pub(crate) fn run_with_timeout(command: &mut Command) -> Result<Output, String> {
+pub(crate) fn run_with_timeout(command: &mut Command) -> Result<Output, EngineError> {
     let begun = Instant::now();
     run(command, &|| begun.elapsed() > TIMEOUT)
 }
@@ -108,17 +112,17 @@ pub(crate) fn run_with_timeout(command: &mut Command) -> Result<Output, String> 
 ///
 /// # Errors
 /// Its last lines, if it fails.
-pub fn output(command: &mut Command) -> Result<String, String> {
+pub fn output(command: &mut Command) -> Result<String, EngineError> {
     output_with_input(command, Vec::new())
 }
 
-pub(crate) fn output_with_input(command: &mut Command, input: Vec<u8>) -> Result<String, String> {
+pub(crate) fn output_with_input(command: &mut Command, input: Vec<u8>) -> Result<String, EngineError> {
     let begun = Instant::now();
     let output = run_with_input(command, input, &|| begun.elapsed() > TIMEOUT)?;
     if output.status.success() {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
-        Err(last_lines(&output.stderr))
+        Err(failure(&output.stderr))
     }
 }
 
@@ -126,7 +130,7 @@ pub(crate) fn output_with_input(command: &mut Command, input: Vec<u8>) -> Result
 pub(crate) fn inspect<'a>(
     kind: &str,
     names: impl IntoIterator<Item = &'a str>,
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, EngineError> {
     let mut names = names.into_iter().peekable();
     if names.peek().is_none() {
         return Ok(Vec::new());
@@ -134,7 +138,14 @@ pub(crate) fn inspect<'a>(
 
     // The exit status is ignored: if one name is missing, Docker fails but still prints the others.
     let printed = run_with_timeout(docker(&[kind, "inspect", "--"]).args(names))?;
-    serde_json::from_slice(&printed.stdout).map_err(|_| last_lines(&printed.stderr))
+    serde_json::from_slice(&printed.stdout).map_err(|_| failure(&printed.stderr))
+}
+
+/// The error of a command that has failed with this standard error.
+pub(crate) fn failure(stderr: &[u8]) -> EngineError {
+    EngineError::Failed {
+        last_lines: last_lines(stderr),
+    }
 }
 
 /// The last eight non-empty lines of a command's output, joined into one line, with secrets masked.

@@ -30,6 +30,7 @@ use crate::command::{docker, last_lines, output, run_with_input, run_with_timeou
 use crate::container::{ends_its_victims, require_restartable};
 use crate::docker::{Docker, Selection};
 use crate::engine::{Engine as _, State};
+use crate::error::EngineError;
 use crate::owner::OWNER;
 use crate::secrets::{register_compose, register_inspected};
 use file::ComposeFile;
@@ -125,7 +126,8 @@ pub(crate) fn start(
     compose: &Compose,
     trial: &Trial<'_>,
 ) -> Result<Docker, TrialError> {
-    let no_docker = |why| TrialError::Environment(format!("`compose` of [target] needs Docker: {why}"));
+    let no_docker =
+        |why: EngineError| TrialError::Environment(format!("`compose` of [target] needs Docker: {why}"));
     output(&mut docker(&["version"])).map_err(no_docker)?;
 
     let path = service.folder.join(&compose.file);
@@ -250,7 +252,7 @@ fn compose_up(
             trial.is_cancelled() || has_timed_out()
         },
     );
-    project.watch.refresh().map_err(TrialError::Environment)?;
+    project.watch.refresh().map_err(TrialError::environment)?;
 
     let why = match result {
         Ok(output) if output.status.success() => {
@@ -262,7 +264,7 @@ fn compose_up(
             let last_line = lines.next().unwrap_or_default();
             last_lines(last_line)
         }
-        Err(why) => why,
+        Err(error) => error.to_string(),
     };
     Err(TrialError::Setup(format!(
         "{name} (`compose` of [target]) does not start: {why}{}",

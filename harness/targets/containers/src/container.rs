@@ -46,7 +46,7 @@ impl Container {
             "--",
             &managed.name,
         ];
-        let output = run_with_timeout(&mut docker(&inspect)).map_err(TrialError::Setup)?;
+        let output = run_with_timeout(&mut docker(&inspect)).map_err(TrialError::setup)?;
         let inspected = serde_json::from_slice(&output.stdout).map_err(|_| {
             TrialError::input(
                 format!("Docker says: {}", last_lines(&output.stderr)),

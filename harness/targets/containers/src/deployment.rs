@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use tally_base::Cause;
 use tally_cluster::{Member, Observer, Roles, Startup, error_with_log, in_parallel};
 use tally_config::{Program, Service};
 use tally_core::{Capabilities, Context as _, Primitive};
@@ -21,6 +22,7 @@ use tally_trial::{AgentHosts, Crash, Deployment, Load, Memory, Trial, TrialError
 use self::injector::Faults;
 use crate::agent::{Call, RoundTrips};
 use crate::engine::{Engine, Instance, State, enters_containers};
+use crate::error::EngineError;
 use crate::fault::links::Links;
 use crate::fault::process::FaultSubject;
 use crate::fault::requests::Interceptors;
@@ -395,7 +397,10 @@ impl Deployment for Containers<'_> {
         self.check_path()?;
         self.service.client.check_driver()?;
         served.map_err(|(node, why)| self.error_with_log(node, &format!("is not ready: {why}")))?;
-        self.fleet().engine.check().map_err(TrialError::Refused)?;
+        self.fleet()
+            .engine
+            .check()
+            .map_err(|error| TrialError::Refused(error.to_string()))?;
         self.refuse_shared_networks()?;
         // Nodes that started during the wait may be on machines that have no agent yet.
         self.start_agents().map_err(TrialError::Environment)?;
@@ -419,7 +424,7 @@ impl Deployment for Containers<'_> {
         self.service.client.load()
     }
 
-    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, Cause> {
         let engine = &self.fleet().engine;
         let (hosts, clients) = engine.load_agents(count, limit, self.service.client.trial)?;
         self.links.load_addresses.get_or_init(|| clients);
@@ -556,8 +561,9 @@ impl Deployment for Containers<'_> {
         let nodes: BTreeSet<usize> = victims.filter_map(|victim| fleet.index(&victim.node)).collect();
         for node in nodes {
             let name = &fleet.names[node];
-            let failed =
-                |why| TrialError::Environment(format!("cannot see where `{name}` keeps its data: {why}"));
+            let failed = |why: EngineError| {
+                TrialError::Environment(format!("cannot see where `{name}` keeps its data: {why}"))
+            };
             let found = fleet
                 .engine
                 .find_outside_volumes(&fleet.engine.instance(node), &texts);
@@ -565,7 +571,7 @@ impl Deployment for Containers<'_> {
                 let marker = client.logs.join(format!("{name}.{NO_VOLUME_EXTENSION}"));
                 std::fs::create_dir_all(&client.logs)
                     .and_then(|()| gate::write_file(&marker, Content::Text, &path))
-                    .map_err(|error| failed(error.to_string()))?;
+                    .map_err(|error| failed(error.into()))?;
             }
         }
         Ok(())
@@ -665,7 +671,7 @@ impl Deployment for Containers<'_> {
         warnings
     }
 
-    fn stop(mut self: Box<Self>) -> Result<(), String> {
+    fn stop(mut self: Box<Self>) -> Result<(), Cause> {
         drop(self.observer.take());
         let fleet = Arc::clone(&self.links.fleet);
         in_parallel(fleet.agents(), |agent| agent.stop());
@@ -674,6 +680,7 @@ impl Deployment for Containers<'_> {
             .save(&*fleet.engine, nodes, &self.service.client.logs);
         let recorded = self.service.record_interference(None);
         drop(self);
-        fleet.engine.finish().and(recorded)
+        fleet.engine.finish()?;
+        Ok(recorded?)
     }
 }

@@ -19,6 +19,7 @@ use std::sync::{Arc, Mutex};
 use crate::agent::in_docker;
 use crate::command::{docker, inspect, output};
 use crate::engine::{Engine, Instance};
+use crate::error::EngineError;
 use crate::json::text;
 use crate::lock;
 use guard::{Guard, Undo};
@@ -42,22 +43,22 @@ pub(crate) struct Docker {
 
 impl Docker {
     /// For a project of Tally's own, which has no containers yet.
-    pub(crate) fn new_project(services: &[String]) -> Result<Self, String> {
+    pub(crate) fn new_project(services: &[String]) -> Result<Self, EngineError> {
         Self::new(None, services)
     }
 
     /// For containers of the user.
-    pub(crate) fn attach(selection: Selection, services: &[String]) -> Result<Self, String> {
+    pub(crate) fn attach(selection: Selection, services: &[String]) -> Result<Self, EngineError> {
         let engine = Self::new(Some(selection), services)?;
         engine.watch.refresh()?;
         Ok(engine)
     }
 
-    fn new(existing: Option<Selection>, services: &[String]) -> Result<Self, String> {
+    fn new(existing: Option<Selection>, services: &[String]) -> Result<Self, EngineError> {
         // The suffix is 48 random bits.
         let own_project = format!("tally-{:012x}", RandomState::new().hash_one(()) >> 16);
         let project_to_remove = existing.is_none().then_some(own_project.as_str());
-        let guard = Guard::start(project_to_remove).map_err(|error| error.to_string())?;
+        let guard = Guard::start(project_to_remove)?;
         let selection = existing.unwrap_or_else(|| Selection::Project(own_project.clone()));
         Ok(Self {
             own_project,
@@ -70,7 +71,7 @@ impl Docker {
     }
 
     /// What Docker knows of the target's containers.
-    pub(crate) fn inspect_containers(&self) -> Result<Vec<serde_json::Value>, String> {
+    pub(crate) fn inspect_containers(&self) -> Result<Vec<serde_json::Value>, EngineError> {
         let containers = self.watch.containers().clone();
         inspect(
             "container",
@@ -81,7 +82,7 @@ impl Docker {
     }
 
     /// From now on Tally restarts the containers that have a restart policy, and Docker does not.
-    pub(crate) fn take_over_restarts(&self) -> Result<(), String> {
+    pub(crate) fn take_over_restarts(&self) -> Result<(), EngineError> {
         let mut ids = Vec::new();
         for container in self.inspect_containers()? {
             if let Some(policy) = RestartPolicy::of(&container) {
@@ -109,7 +110,7 @@ impl Docker {
         listening::is_listening(process)
     }
 
-    fn is_paused(&self, instance: &Instance) -> Result<bool, String> {
+    fn is_paused(&self, instance: &Instance) -> Result<bool, EngineError> {
         self.watch.refresh()?;
         let containers = self.watch.containers();
         Ok(containers
@@ -133,7 +134,7 @@ impl Engine for Docker {
             .map_or_default(|tracked| tracked.instance.clone())
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), EngineError> {
         for replicas in self.services.chunk_by(|left, right| left == right) {
             let found = self
                 .watch
@@ -142,11 +143,11 @@ impl Engine for Docker {
                 .filter(|tracked| tracked.service == replicas[0])
                 .count();
             if found != replicas.len() {
-                return Err(format!(
-                    "`{}` has {found} container(s), and its file says {}",
-                    replicas[0],
-                    replicas.len()
-                ));
+                return Err(EngineError::ContainerCount {
+                    service: replicas[0].clone(),
+                    found,
+                    declared: replicas.len(),
+                });
             }
         }
         Ok(())
@@ -155,10 +156,10 @@ impl Engine for Docker {
     fn lost(&self) -> Option<String> {
         self.watch
             .has_ended()
-            .then(|| "the connection to Docker broke".to_owned())
+            .then(|| EngineError::Disconnected.to_string())
     }
 
-    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, String> {
+    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, EngineError> {
         // Docker may not have removed a dead agent yet, so each one gets a new name.
         let suffix = match self.agents_started.fetch_add(1, Ordering::Relaxed) {
             0 => String::new(),
@@ -184,7 +185,7 @@ impl Engine for Docker {
     }
 
     /// `docker kill` suspends a container's restart policy. A policy that Tally has taken over is suspended likewise.
-    fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, String> {
+    fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, EngineError> {
         if self.is_listening(instance) == Some(true) {
             lock(&self.listened_before_fault).insert(instance.container.clone());
         }
@@ -193,7 +194,7 @@ impl Engine for Docker {
         output(&mut docker(&["kill", "--signal", signal, &instance.container])).map(|_| true)
     }
 
-    fn start(&self, instance: &Instance) -> Result<(), String> {
+    fn start(&self, instance: &Instance) -> Result<(), EngineError> {
         // After an interrupt it may still be shutting down, and `start` would do nothing.
         let is_still_running = |tracked: &watch::Container| {
             tracked.instance.is_running() && tracked.instance.incarnation == instance.incarnation
@@ -214,7 +215,7 @@ impl Engine for Docker {
 
     /// Docker marks a container that it pauses as unhealthy until its next health check, so this is left to the node
     /// agent if the container has one.
-    fn pause(&self, instance: &Instance) -> Result<bool, String> {
+    fn pause(&self, instance: &Instance) -> Result<bool, EngineError> {
         let has_node_agent = instance.machine.is_some();
         if has_node_agent {
             return Ok(false);
@@ -223,16 +224,16 @@ impl Engine for Docker {
         self.guard.set_undo(&instance.container, Some(Undo::Unpause))?;
         output(&mut docker(&["pause", &instance.container]))?;
         if !self.is_paused(instance)? {
-            return Err("Docker does not list it as paused".to_owned());
+            return Err(EngineError::NotPaused);
         }
         Ok(true)
     }
 
     fn is_woken(&self, instance: &Instance) -> bool {
-        instance.machine.is_none() && self.is_paused(instance) == Ok(false)
+        instance.machine.is_none() && self.is_paused(instance).is_ok_and(|is_paused| !is_paused)
     }
 
-    fn resume(&self, instance: &Instance) -> Result<bool, String> {
+    fn resume(&self, instance: &Instance) -> Result<bool, EngineError> {
         let has_node_agent = instance.machine.is_some();
         if has_node_agent {
             return Ok(false);
@@ -247,14 +248,19 @@ impl Engine for Docker {
         self.guard.set_undo(&instance.container, None).map(|()| true)
     }
 
-    fn find_outside_volumes(&self, instance: &Instance, texts: &[String]) -> Result<Option<String>, String> {
+    fn find_outside_volumes(
+        &self,
+        instance: &Instance,
+        texts: &[String],
+    ) -> Result<Option<String>, EngineError> {
         layer::find(&instance.container, texts)
     }
 
-    fn finish(&self) -> Result<(), String> {
+    fn finish(&self) -> Result<(), EngineError> {
         self.watch.restart_policies().clear();
-        self.guard
-            .finish()
-            .map_err(|why| format!("parts of the project {} are left: {why}", self.own_project))
+        self.guard.finish().map_err(|error| EngineError::Left {
+            project: self.own_project.clone(),
+            source: Box::new(error),
+        })
     }
 }

@@ -10,6 +10,8 @@ use tally_config::LOAD;
 use tally_core::{Built, Context, Injection, PodFault, Primitive, ProcessFault};
 use tally_trial::AgentHosts;
 
+use crate::error::EngineError;
+
 /// The container that a node is in now, or was in last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Instance {
@@ -106,7 +108,7 @@ pub trait Engine: Debug + Send + Sync {
     fn instance(&self, node: usize) -> Instance;
 
     /// Fails if the containers are not those that the experiment describes.
-    fn check(&self) -> Result<(), String>;
+    fn check(&self) -> Result<(), EngineError>;
 
     /// Why [`instance`](Self::instance) is no longer kept up to date, if so.
     fn lost(&self) -> Option<String> {
@@ -129,7 +131,7 @@ pub trait Engine: Debug + Send + Sync {
     }
 
     /// Prepares a node agent on `machine`, and returns the command whose standard streams are the agent's.
-    fn agent(&self, machine: &str, is_cancelled: &dyn Fn() -> bool) -> Result<Command, String>;
+    fn agent(&self, machine: &str, is_cancelled: &dyn Fn() -> bool) -> Result<Command, EngineError>;
 
     /// Starts `count` load agents beside the nodes, which may run for `limit`. Also returns their addresses.
     fn load_agents(
@@ -137,8 +139,8 @@ pub trait Engine: Debug + Send + Sync {
         _count: u32,
         _limit: Duration,
         _cx: &dyn Context,
-    ) -> Result<(AgentHosts, Vec<IpAddr>), String> {
-        Err("the containers are not on a cluster".to_owned())
+    ) -> Result<(AgentHosts, Vec<IpAddr>), EngineError> {
+        Err(EngineError::NotOnCluster)
     }
 
     /// The command that runs its further arguments in a container.
@@ -152,12 +154,12 @@ pub trait Engine: Debug + Send + Sync {
 
     /// Sends a signal so that the container stays down until [`start`](Self::start). False if it cannot: then the agent sends it,
     /// and the engine restarts the container when it sees fit.
-    fn signal(&self, _instance: &Instance, _signal: &str) -> Result<bool, String> {
+    fn signal(&self, _instance: &Instance, _signal: &str) -> Result<bool, EngineError> {
         Ok(false)
     }
 
     /// Starts a container that [`signal`](Self::signal) has ended.
-    fn start(&self, _instance: &Instance) -> Result<(), String> {
+    fn start(&self, _instance: &Instance) -> Result<(), EngineError> {
         Ok(())
     }
 
@@ -167,7 +169,7 @@ pub trait Engine: Debug + Send + Sync {
     }
 
     /// Freezes a container. False if it leaves that to the agent.
-    fn pause(&self, _instance: &Instance) -> Result<bool, String> {
+    fn pause(&self, _instance: &Instance) -> Result<bool, EngineError> {
         Ok(false)
     }
 
@@ -181,18 +183,18 @@ pub trait Engine: Debug + Send + Sync {
         &self,
         _instance: &Instance,
         _texts: &[String],
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, EngineError> {
         Ok(None)
     }
 
     /// Ends a [`pause`](Self::pause). False if it leaves that to the agent.
-    fn resume(&self, _instance: &Instance) -> Result<bool, String> {
+    fn resume(&self, _instance: &Instance) -> Result<bool, EngineError> {
         Ok(false)
     }
 
     /// Deletes or evicts a pod, so that its controller replaces it.
-    fn delete(&self, _instance: &Instance, _evicts: bool) -> Result<(), String> {
-        Err("only pods can be deleted".to_owned())
+    fn delete(&self, _instance: &Instance, _evicts: bool) -> Result<(), EngineError> {
+        Err(EngineError::NotAPod)
     }
 
     /// Builds a `rollout`, or a `node-kill` for the machine of one of `candidates`, whose set-up returns that machine.
@@ -206,7 +208,7 @@ pub trait Engine: Debug + Send + Sync {
     }
 
     /// Removes what Tally has created. Also happens when it is dropped.
-    fn finish(&self) -> Result<(), String>;
+    fn finish(&self) -> Result<(), EngineError>;
 }
 
 /// Whether an agent has to enter a container for this fault, whatever the engine. `in_cluster` says that pods send the load.

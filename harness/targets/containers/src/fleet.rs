@@ -166,6 +166,7 @@ impl Fleet {
             let started = self
                 .engine
                 .agent(machine, is_cancelled)
+                .map_err(|error| error.to_string())
                 .and_then(|command| Agent::start(command, &self.runtime));
             started.map_err(|why| format!("the node agent does not start: {why}"))
         };
@@ -175,7 +176,8 @@ impl Fleet {
     /// A further agent beside `instance`, to clean up after one that is lost. The caller stops it.
     pub(crate) fn spare_agent(&self, instance: &Instance) -> Result<Arc<Agent>, String> {
         let machine = instance.machine.as_ref().ok_or("the node is on no machine")?;
-        Agent::start(self.engine.agent(machine, &|| false)?, &self.runtime)
+        let command = self.engine.agent(machine, &|| false);
+        Agent::start(command.map_err(|error| error.to_string())?, &self.runtime)
     }
 
     /// The agents that have been started.
@@ -224,7 +226,8 @@ impl Nodes for Fleet {
         let mut exec = self.engine.exec(&self.engine.instance(node));
         let output = run(exec.args(command), &|| {
             begun.elapsed() > timeout || is_cancelled()
-        })?;
+        })
+        .map_err(|error| error.to_string())?;
         if output.status.success() {
             return Ok(CommandOutput::Success(
                 String::from_utf8_lossy(&output.stdout).into_owned(),

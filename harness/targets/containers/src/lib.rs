@@ -39,6 +39,7 @@ mod container;
 mod deployment;
 mod docker;
 mod engine;
+mod error;
 mod fault;
 mod fleet;
 mod json;
@@ -64,6 +65,7 @@ pub use compose::{
 pub use deployment::deploy;
 pub use docker::{Leftover, find_leftovers};
 pub use engine::{Engine, Exit, Instance, State, enters_containers};
+pub use error::EngineError;
 pub use logs::Lifecycles;
 pub use replicas::Replicas;
 pub use secrets::pods::{PodSource, SourceData, pod_sources, register_pod_secrets};

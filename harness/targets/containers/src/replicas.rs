@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_cluster::in_parallel;
 use tally_core::{Built, Context, Injection, Pick, Primitive, ProcessFault, Selector};
-use tally_trial::Trial;
+use tally_trial::{Trial, TrialError};
 
 use crate::engine::{Engine, Instance, State};
 use crate::fault::interface::InterfaceFault;
@@ -51,7 +51,7 @@ impl<'a> Replicas<'a> {
     ///
     /// # Errors
     /// If one does not start.
-    pub fn start_agents(&self, mut pods: Vec<Instance>) -> Result<(), String> {
+    pub fn start_agents(&self, mut pods: Vec<Instance>) -> Result<(), TrialError> {
         pods.sort_by(|one, other| one.machine.cmp(&other.machine));
         pods.dedup_by(|one, other| one.machine == other.machine);
 
@@ -64,7 +64,10 @@ impl<'a> Replicas<'a> {
             }
             self.fleet.agent(&pod, &is_cancelled).map(drop)
         });
-        started.into_iter().collect()
+        started
+            .into_iter()
+            .collect::<Result<_, _>>()
+            .map_err(TrialError::Environment)
     }
 
     /// Builds a fault for the only node of `engine`, which serves on `port`.
@@ -80,7 +83,7 @@ impl<'a> Replicas<'a> {
     ) -> Built<'f> {
         let pod = engine.instance(0);
         let names = vec![pod.name.clone()];
-        self.start_agents(vec![pod])?;
+        self.start_agents(vec![pod]).map_err(tally_core::FaultError::of)?;
 
         let slot = self.victims.get(self.next_slot.fetch_add(1, Ordering::Relaxed));
         let victim = slot

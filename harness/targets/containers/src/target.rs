@@ -19,7 +19,7 @@ impl Target for DockerTarget<'_> {
             (None, Some(managed)) => {
                 let (id, url) = container::find(managed, service.url.as_ref(), trial)?;
                 service.url = Some(url);
-                Docker::attach(Selection::Container(id), &[String::new()]).map_err(TrialError::Environment)?
+                Docker::attach(Selection::Container(id), &[String::new()]).map_err(TrialError::environment)?
             }
             (None, None) => {
                 return Err(TrialError::input(

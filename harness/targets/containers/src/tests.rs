@@ -8,6 +8,7 @@ use tally_core::{Injection, NetworkFault, Pick, Selector, Silent, Stop, StopSign
 use tally_history::FaultRecord;
 
 use crate::engine::{Engine, Instance, State};
+use crate::error::EngineError;
 use crate::fault::process::{ContainerFault, Disruption, FaultSubject};
 use crate::fleet::Fleet;
 use crate::{lock, shared_network, warnings};
@@ -31,11 +32,11 @@ impl FakeEngine {
         verb: &str,
         instance: &Instance,
         change: impl FnOnce(&mut Instance),
-    ) -> Result<bool, String> {
+    ) -> Result<bool, EngineError> {
         let call = format!("{verb} {}", instance.name);
         lock(&self.calls).push(call.clone());
         if call == self.failing {
-            return Err("the engine refuses".to_owned());
+            return Err(EngineError::other("the engine refuses"));
         }
         change(
             lock(&self.instances)
@@ -52,12 +53,12 @@ impl Engine for Arc<FakeEngine> {
         lock(&self.instances)[node].clone()
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), EngineError> {
         Ok(())
     }
 
-    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, String> {
-        Err("it has no agent".to_owned())
+    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, EngineError> {
+        Err(EngineError::other("it has no agent"))
     }
 
     fn exec(&self, _: &Instance) -> Command {
@@ -72,7 +73,7 @@ impl Engine for Arc<FakeEngine> {
         Vec::new()
     }
 
-    fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, String> {
+    fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, EngineError> {
         self.call(signal, instance, |one| {
             if signal != "SIGTERM" {
                 one.state = State::Exited(0);
@@ -80,7 +81,7 @@ impl Engine for Arc<FakeEngine> {
         })
     }
 
-    fn start(&self, instance: &Instance) -> Result<(), String> {
+    fn start(&self, instance: &Instance) -> Result<(), EngineError> {
         let started = self.call("start", instance, |one| {
             one.state = State::Healthy;
             one.incarnation.push('+');
@@ -88,7 +89,7 @@ impl Engine for Arc<FakeEngine> {
         started.map(drop)
     }
 
-    fn pause(&self, instance: &Instance) -> Result<bool, String> {
+    fn pause(&self, instance: &Instance) -> Result<bool, EngineError> {
         self.call("pause", instance, |_| {})
     }
 
@@ -96,11 +97,11 @@ impl Engine for Arc<FakeEngine> {
         self.has_watchdog.get().is_some()
     }
 
-    fn resume(&self, instance: &Instance) -> Result<bool, String> {
+    fn resume(&self, instance: &Instance) -> Result<bool, EngineError> {
         self.call("resume", instance, |_| {})
     }
 
-    fn finish(&self) -> Result<(), String> {
+    fn finish(&self) -> Result<(), EngineError> {
         Ok(())
     }
 }

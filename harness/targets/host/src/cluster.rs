@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
+use tally_base::Cause;
 use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, error_with_log, in_parallel};
 use tally_core::{Context as _, FaultSpec};
 use tally_load::ServiceClient;
@@ -266,7 +267,7 @@ impl Cluster {
     }
 
     /// Stops the programs in reverse order, because one may need an earlier one to shut down. The nodes of a program stop together.
-    pub(crate) fn stop(mut self) -> Result<(), String> {
+    pub(crate) fn stop(mut self) -> Result<(), Cause> {
         drop(self.observer);
         let removed = self.empty_folders.remove();
         let begun = Instant::now();
@@ -279,10 +280,8 @@ impl Cluster {
                 self.programs.stop_from(first_stopped);
             }
         }
-        self.programs
-            .stop()
-            .map_err(|error| error.to_string())
-            .and(removed)
+        self.programs.stop()?;
+        Ok(removed?)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
+use tally_base::Cause;
 use tally_cluster::{Observer, Roles, Startup};
 use tally_config::{Service, Url};
 use tally_core::Capabilities;
@@ -94,7 +95,7 @@ impl Deployment for External<'_> {
         self.service.check_recovery_at_url(faults, no_log)
     }
 
-    fn stop(self: Box<Self>) -> Result<(), String> {
-        self.service.record_interference(None)
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
+        Ok(self.service.record_interference(None)?)
     }
 }

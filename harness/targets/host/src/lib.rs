@@ -38,7 +38,7 @@ mod validate;
 
 pub use external::UrlTarget;
 pub use fault::{ActiveHttpFault, HttpLinks, OwnCommands, RequestFault, packet_action};
-pub use local::LocalService;
+pub use local::{LocalService, UnrecordedDoubt};
 pub use peers::{PeerFault, PeerNetwork};
 pub use programs::ProgramsTarget;
 pub use threads::ThreadTimes;

@@ -34,6 +34,14 @@ pub struct LocalService<'a> {
     pub(crate) commands: Vec<PreparedCommands>,
 }
 
+/// Something kept the trial from testing the service, and its record does not say so.
+#[derive(Debug, thiserror::Error)]
+#[error("{}, which was not recorded: {source}", doubt.cause)]
+pub struct UnrecordedDoubt {
+    doubt: Doubt,
+    source: std::io::Error,
+}
+
 impl<'a> LocalService<'a> {
     /// Opens the proxies that the faults need. `addresses` are those of `url`.
     ///
@@ -160,7 +168,7 @@ impl<'a> LocalService<'a> {
     ///
     /// # Errors
     /// If that cannot be written.
-    pub fn record_interference(&self, doubt: Option<Doubt>) -> Result<(), String> {
+    pub fn record_interference(&self, doubt: Option<Doubt>) -> Result<(), UnrecordedDoubt> {
         let of_shortage = || {
             let (what, remedy) = match self.routes.proxy.as_ref()?.shortage()? {
                 Shortage::Files => (
@@ -178,7 +186,7 @@ impl<'a> LocalService<'a> {
         let logs = &self.client.logs;
         std::fs::create_dir_all(logs)
             .and_then(|()| tally_programs::record_interference(&logs.join("network.log"), &doubt))
-            .map_err(|error| format!("{}, which was not recorded: {error}", doubt.cause))
+            .map_err(|source| UnrecordedDoubt { doubt, source })
     }
 
     /// Whether `fault` is made of commands that may have failed to undo it. Then the service is not to blame for being down.

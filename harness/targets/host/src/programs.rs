@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use tally_base::Cause;
 use tally_config::Service;
 use tally_core::{Capabilities, Context as _, FaultSpec};
 use tally_history::{DataAccess, Doubt, FaultRecord, Sample, remove_data};
@@ -30,7 +31,7 @@ impl Target for ProgramsTarget<'_> {
             fault_free
                 .cluster
                 .start(&fault_free.service.client, &fault_free.service.routes)?;
-            fault_free.stop().map_err(TrialError::Setup)?;
+            fault_free.stop().map_err(TrialError::setup)?;
             remove_data(&trial.run.data_directory(trial.number))?;
             trial.step("the service starts without a power loss; starting it afresh");
         }
@@ -358,7 +359,7 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     /// Stops the programs. Their data stays until the verdict is known.
-    fn stop(self: Box<Self>) -> Result<(), String> {
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
         let LocalService { client, routes, .. } = &self.service;
         let doubt = (self.cut_off_servers())
             .or_else(|| self.bypassing_server())
@@ -369,7 +370,8 @@ impl Deployment for RunningPrograms<'_> {
             });
         let stopped = self.cluster.stop();
         // Recorded last, so that no supervisor replaces it.
-        self.service.record_interference(doubt).and(stopped)
+        self.service.record_interference(doubt)?;
+        stopped
     }
 }
 

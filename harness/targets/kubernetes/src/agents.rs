@@ -14,8 +14,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tally_agents::{AgentHosts, attach};
+use tally_base::Cause;
 use tally_config::Service;
-use tally_container_target::{build_image, docker, enters_containers, in_docker, output};
+use tally_container_target::{EngineError, build_image, docker, enters_containers, in_docker, output};
 use tally_core::{Context, NetworkFault, PodFault, Primitive};
 use tally_trial::{Trial, TrialError};
 
@@ -134,8 +135,8 @@ impl Agents {
             && self.image.is_none()
             && let Some(cluster) = server.context.strip_prefix("kind-")
         {
-            let image = build_image().map_err(TrialError::Environment)?;
-            load_into_kind(&image, cluster, trial).map_err(TrialError::Environment)?;
+            let image = build_image().map_err(TrialError::environment)?;
+            load_into_kind(&image, cluster, trial).map_err(TrialError::environment)?;
             self.image = Some(image);
         }
         Ok(())
@@ -179,7 +180,7 @@ impl Agents {
         server: &Server,
         machine: &str,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<Command, String> {
+    ) -> Result<Command, EngineError> {
         if self.on_nodes == NodeAgents::InDocker {
             return in_docker(&format!(
                 "tally-kind-{}-node-agent",
@@ -189,7 +190,9 @@ impl Agents {
 
         let mut pod = self.node_pod();
         pod["spec"]["nodeName"] = json!(machine);
-        let (name, _) = &self.start(server, pod, 1, self.time_limit, is_cancelled)?[0];
+        let (name, _) = &self
+            .start(server, pod, 1, self.time_limit, is_cancelled)
+            .map_err(EngineError::other)?[0];
 
         let mut command = server.kubectl(&self.namespace);
         command.args(["exec", "--stdin", "--container=tally", name]);
@@ -245,28 +248,28 @@ pub fn start_agents(
     count: u32,
     time_limit: Duration,
     cx: &dyn Context,
-) -> Result<AgentHosts, String> {
-    let server = Server::connect_to_one_of(&service.agent_contexts).map_err(|error| error.to_string())?;
-    let agents = Agents::new(&server, service, NodeAgents::Unneeded).map_err(|error| error.to_string())?;
+) -> Result<AgentHosts, Cause> {
+    let server = Server::connect_to_one_of(&service.agent_contexts)?;
+    let agents = Agents::new(&server, service, NodeAgents::Unneeded)?;
 
     match agents.load_agents(&server, None, count, time_limit, cx) {
         Ok((hosts, _)) => Ok(AgentHosts {
             remove: Box::new(move || {
                 // The Jobs are deleted on the server's runtime, which must live until then.
                 let _keep_runtime_alive = server;
-                agents.remove()
+                Ok(agents.remove()?)
             }),
             ..hosts
         }),
         Err(why) => Err(match agents.remove() {
-            Ok(()) => why,
-            Err(removal_error) => format!("{why}; {removal_error}"),
+            Ok(()) => why.into(),
+            Err(removal_error) => format!("{why}; {removal_error}").into(),
         }),
     }
 }
 
 /// Loads an image into a kind cluster, unless all its machines have it.
-fn load_into_kind(image: &str, cluster: &str, cx: &dyn Context) -> Result<(), String> {
+fn load_into_kind(image: &str, cluster: &str, cx: &dyn Context) -> Result<(), EngineError> {
     let kind = |arguments: &[&str]| output(Command::new("kind").args(arguments).args(["--name", cluster]));
     let has_image = |machine: &str| {
         let list = [

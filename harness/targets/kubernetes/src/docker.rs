@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
-use tally_container_target::{docker, output};
+use tally_container_target::{EngineError, docker, output};
 use tally_core::FaultError;
 
 /// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
@@ -147,7 +147,7 @@ impl Outage {
 ///
 /// # Errors
 /// If it is not a container on this host, or does not run.
-pub(crate) fn machine_id(node: &str) -> Result<String, String> {
+pub(crate) fn machine_id(node: &str) -> Result<String, EngineError> {
     output(&mut docker(&["exec", node, "cat", "/etc/machine-id"])).map(|id| id.trim().to_owned())
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn machine_id(node: &str) -> Result<String, String> {
 ///
 /// # Errors
 /// If it is not a container on this host, or cannot be started.
-pub(crate) fn start(node: &str) -> Result<(), String> {
+pub(crate) fn start(node: &str) -> Result<(), EngineError> {
     output(&mut docker(&["start", "--", node])).map(drop)
 }
 

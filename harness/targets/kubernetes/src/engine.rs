@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_container_target::{Engine, Instance};
+use tally_container_target::{Engine, EngineError, Instance};
 use tally_core::{Built, Context, Injection, PodFault};
 use tally_trial::AgentHosts;
 
@@ -71,8 +71,11 @@ impl Engine for Pods {
         instance
     }
 
-    fn check(&self) -> Result<(), String> {
-        self.cluster.roster().check_pod_count()
+    fn check(&self) -> Result<(), EngineError> {
+        self.cluster
+            .roster()
+            .check_pod_count()
+            .map_err(EngineError::other)
     }
 
     fn lost(&self) -> Option<String> {
@@ -91,7 +94,7 @@ impl Engine for Pods {
         &self.api_servers
     }
 
-    fn agent(&self, machine: &str, is_cancelled: &dyn Fn() -> bool) -> Result<Command, String> {
+    fn agent(&self, machine: &str, is_cancelled: &dyn Fn() -> bool) -> Result<Command, EngineError> {
         self.cluster
             .agents
             .node_agent(&self.cluster.server, machine, is_cancelled)
@@ -102,10 +105,11 @@ impl Engine for Pods {
         count: u32,
         limit: Duration,
         cx: &dyn Context,
-    ) -> Result<(AgentHosts, Vec<IpAddr>), String> {
+    ) -> Result<(AgentHosts, Vec<IpAddr>), EngineError> {
         self.cluster
             .agents
             .load_agents(&self.cluster.server, None, count, limit, cx)
+            .map_err(EngineError::other)
     }
 
     fn exec(&self, instance: &Instance) -> Command {
@@ -131,10 +135,10 @@ impl Engine for Pods {
         ["--previous=true", "--previous=false"].map(logs).into()
     }
 
-    fn delete(&self, instance: &Instance, evicts: bool) -> Result<(), String> {
+    fn delete(&self, instance: &Instance, evicts: bool) -> Result<(), EngineError> {
         self.cluster
             .remove_pod(&instance.name, &instance.sandbox, evicts)
-            .map_err(|error| error.to_string())
+            .map_err(EngineError::other)
     }
 
     fn cluster_fault<'a>(
@@ -151,7 +155,7 @@ impl Engine for Pods {
         }
     }
 
-    fn finish(&self) -> Result<(), String> {
-        self.cluster.finish()
+    fn finish(&self) -> Result<(), EngineError> {
+        self.cluster.finish().map_err(EngineError::other)
     }
 }

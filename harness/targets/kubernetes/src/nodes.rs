@@ -208,7 +208,7 @@ fn require_local(node: &ClusterNode) -> Result<(), TrialError> {
     let why = match docker::machine_id(&node.name) {
         Ok(id) if id == node.machine_id => return Ok(()),
         Ok(_) => "the container of that name belongs to another cluster".to_owned(),
-        Err(why) => why,
+        Err(error) => error.to_string(),
     };
     Err(TrialError::input(
         format!("`node-kill` cannot reach the node `{}`: {why}", node.name),

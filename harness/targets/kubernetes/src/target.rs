@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_agents::AgentHosts;
+use tally_base::Cause;
 use tally_config::{Fault, Service};
 use tally_container_target::{ContainerUsage, Engine as _, Lifecycles, Replicas};
 use tally_core::{Capabilities, Context as _};
@@ -94,9 +95,7 @@ impl Deployment for Running<'_> {
         if cluster.agents.on_nodes != NodeAgents::Unneeded {
             let ready: Vec<_> = cluster.view.with(|state| state.ready().cloned().collect());
             let pods = ready.iter().map(|pod| Pods::only(cluster, &pod.uid).instance(0));
-            self.replicas
-                .start_agents(pods.collect())
-                .map_err(TrialError::Environment)?;
+            self.replicas.start_agents(pods.collect())?;
         }
         self.client.wait_until_ready()
     }
@@ -109,7 +108,7 @@ impl Deployment for Running<'_> {
         self.client.load()
     }
 
-    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, Cause> {
         let Cluster { agents, server, .. } = &*self.workload.cluster;
         let (hosts, _) =
             agents.load_agents(server, Some(&self.workload.selector), count, limit, self.trial)?;
@@ -161,13 +160,13 @@ impl Deployment for Running<'_> {
         self.workload.cluster.server.lost_reason.get().cloned()
     }
 
-    fn stop(self: Box<Self>) -> Result<(), String> {
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
         self.replicas.stop();
         // After an interrupt, nothing may delay the restoring of the workload.
         if !self.lifecycles.is_empty() && !self.trial.is_cancelled() && self.lost().is_none() {
             self.save_logs();
         }
-        self.workload.cluster.finish()
+        Ok(self.workload.cluster.finish()?)
     }
 }
 

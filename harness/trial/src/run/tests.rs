@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::{Arc, Mutex};
 
 use tally_agents::{Data, TrialStart};
+use tally_base::Cause;
 use tally_config::Plan;
 use tally_core::Capabilities;
 use tally_history::{Environment, RunStart, RunWriter, TrialReader};
@@ -91,14 +92,14 @@ impl Deployment for Scripted {
     fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
         self.call("load").map(|()| Box::new(self.clone()) as _)
     }
-    fn agent_hosts(&self, _: u32, _: Duration) -> Result<AgentHosts, String> {
-        self.call("hosts").map_err(|error| error.to_string())?;
+    fn agent_hosts(&self, _: u32, _: Duration) -> Result<AgentHosts, Cause> {
+        self.call("hosts")?;
         let script = self.clone();
         Ok(AgentHosts {
             // This agent exits at once.
             commands: vec![("pod".to_owned(), Command::new("true"))],
             addresses: Vec::new(),
-            remove: Box::new(move || script.call("remove_hosts").map_err(|error| error.to_string())),
+            remove: Box::new(move || Ok(script.call("remove_hosts")?)),
         })
     }
     fn capabilities(&self) -> Capabilities<'_> {
@@ -108,8 +109,8 @@ impl Deployment for Scripted {
         peaks.observe("store", 7);
         Some(sample)
     }
-    fn stop(self: Box<Self>) -> Result<(), String> {
-        self.call("stop").map_err(|error| error.to_string())
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
+        Ok(self.call("stop")?)
     }
 }
 
@@ -165,7 +166,8 @@ fn failing_at(fails_at: &'static str) -> Scripted {
 #[test]
 fn a_trial_runs_its_steps_in_order() {
     let (ended, calls, stored) = Scripted::default().trial(None);
-    assert_eq!((calls.as_str(), ended.cleanup), (ALL_STEPS, Ok(())));
+    assert_eq!(calls, ALL_STEPS);
+    ended.cleanup.unwrap();
     assert_eq!(stored, ["cut"]);
     let result = ended.result.unwrap();
     let labels: Vec<_> = result.memory.peaks().map(|(label, _)| label).collect();
@@ -217,12 +219,12 @@ fn agents_that_fail_are_removed_before_the_deployment() {
     let (ended, calls, _) = failing_at("remove_hosts").trial(agents);
     assert!(ended.result.unwrap_err().to_string().starts_with("agent 0 (pod)"));
     assert_eq!(calls, "start ready load hosts remove_hosts stop");
-    assert_eq!(ended.cleanup, Err("remove_hosts failed".to_owned()));
+    assert_eq!(ended.cleanup.unwrap_err().to_string(), "remove_hosts failed");
 }
 
 #[test]
 fn a_failed_cleanup_does_not_hide_the_result() {
     let (ended, ..) = failing_at("stop").trial(None);
     assert!(ended.result.is_ok());
-    assert_eq!(ended.cleanup, Err("stop failed".to_owned()));
+    assert_eq!(ended.cleanup.unwrap_err().to_string(), "stop failed");
 }

@@ -7,6 +7,38 @@ use serde_json::Value;
 
 use super::{Behavior, Change, Compat, PodTarget, ScalingPolicy, ScalingRules, Select, Spec, TotalTarget};
 
+/// Why the model cannot take the `spec` of an autoscaler.
+#[derive(Debug, thiserror::Error)]
+pub enum ObjectError {
+    /// A field is unknown, missing, or of another type.
+    #[error("the spec: {0}")]
+    Shape(#[from] serde_json::Error),
+    /// An [`ExternalObject`] has other metrics.
+    #[error("only an autoscaler on one metric of type External can be decided again")]
+    NotExternal,
+    /// An external metric has no target.
+    #[error("the target of the metric has neither averageValue nor value")]
+    NoTarget,
+    /// An [`AverageObject`] has a metric such as `Object`.
+    #[error("a metric is of a type that has no average over pods")]
+    NoAverage,
+    /// The target of the metric of this name is a total.
+    #[error("the target of `{0}` is not an average over pods")]
+    TotalTarget(String),
+    /// The list of metrics is empty.
+    #[error("it has no metrics")]
+    NoMetrics,
+    /// This quantity has another form, or overflows.
+    #[error("the quantity {0:?} is not a whole number, alone or with the suffix m or k")]
+    Quantity(String),
+    /// This tolerance has another form.
+    #[error("the tolerance {0:?} is not a whole number, alone or with the suffix m, u or n")]
+    Tolerance(String),
+    /// The bounds or the behavior have these problems.
+    #[error("{}", .0.join("; "))]
+    Invalid(Vec<String>),
+}
+
 /// An autoscaler on one external metric.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ExternalObject {
@@ -33,9 +65,9 @@ impl ExternalObject {
     /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object, for the Kubernetes version `compat`.
     ///
     /// # Errors
-    /// A message that names what cannot be modelled from a recorded external signal.
-    pub fn read(spec: &Value, compat: Compat) -> Result<Self, String> {
-        let parsed = ObjectSpec::deserialize(spec).map_err(|error| format!("the spec: {error}"))?;
+    /// What cannot be modelled from a recorded external signal.
+    pub fn read(spec: &Value, compat: Compat) -> Result<Self, ObjectError> {
+        let parsed = ObjectSpec::deserialize(spec)?;
         let [
             MetricSpec {
                 external: Some(external),
@@ -43,7 +75,7 @@ impl ExternalObject {
             },
         ] = &parsed.metrics[..]
         else {
-            return Err("only an autoscaler on one metric of type External can be decided again".into());
+            return Err(ObjectError::NotExternal);
         };
 
         let quantity = |text: &Option<String>| text.as_deref().map(parse_milli).transpose();
@@ -53,7 +85,7 @@ impl ExternalObject {
         ) {
             (Some(average), _) => TotalTarget::AverageValue(average),
             (None, Some(value)) => TotalTarget::Value(value),
-            (None, None) => return Err("the target of the metric has neither averageValue nor value".into()),
+            (None, None) => return Err(ObjectError::NoTarget),
         };
 
         Ok(Self {
@@ -69,17 +101,15 @@ impl AverageObject {
     /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object, for the Kubernetes version `compat`.
     ///
     /// # Errors
-    /// A message that names what cannot be modelled from averages over pods.
-    pub fn read(spec: &Value, compat: Compat) -> Result<Self, String> {
-        let parsed = ObjectSpec::deserialize(spec).map_err(|error| format!("the spec: {error}"))?;
+    /// What cannot be modelled from averages over pods.
+    pub fn read(spec: &Value, compat: Compat) -> Result<Self, ObjectError> {
+        let parsed = ObjectSpec::deserialize(spec)?;
         let metric = |metric: &MetricSpec| {
-            let (name, amount) = metric
-                .average()
-                .ok_or("a metric is of a type that has no average over pods")?;
+            let (name, amount) = metric.average().ok_or(ObjectError::NoAverage)?;
             let target = match (amount.average_utilization, &amount.average_value) {
                 (Some(percent), _) => PodTarget::Utilization(percent),
                 (None, Some(value)) => PodTarget::AverageValue(parse_milli(value)?),
-                (None, None) => return Err(format!("the target of `{name}` is not an average over pods")),
+                (None, None) => return Err(ObjectError::TotalTarget(name)),
             };
             Ok((name, target))
         };
@@ -87,9 +117,9 @@ impl AverageObject {
             .metrics
             .iter()
             .map(metric)
-            .collect::<Result<Vec<_>, String>>()?;
+            .collect::<Result<Vec<_>, ObjectError>>()?;
         if metrics.is_empty() {
-            return Err("it has no metrics".into());
+            return Err(ObjectError::NoMetrics);
         }
         let spec = parsed.into_model(compat)?;
         Ok(Self { spec, metrics })
@@ -115,9 +145,8 @@ pub fn current_averages(current: &Value) -> Vec<(String, Option<i32>, Option<i64
 ///
 /// # Errors
 /// If the text has another form, or the result overflows.
-pub fn parse_milli(text: &str) -> Result<i64, String> {
-    let invalid_quantity =
-        || format!("the quantity {text:?} is not a whole number, alone or with the suffix m or k");
+pub fn parse_milli(text: &str) -> Result<i64, ObjectError> {
+    let invalid_quantity = || ObjectError::Quantity(text.to_owned());
     let (digits, multiplier) = match text.strip_suffix('m') {
         Some(digits) => (digits, 1),
         None => match text.strip_suffix('k') {
@@ -131,16 +160,16 @@ pub fn parse_milli(text: &str) -> Result<i64, String> {
 
 /// A quantity below 1 as the API server writes it, `50m` or `500u`, as the number that the controller makes of it
 /// (`Quantity.AsApproximateFloat64`: digits times a power of ten).
-fn parse_tolerance(text: &str) -> Result<f64, String> {
+fn parse_tolerance(text: &str) -> Result<f64, ObjectError> {
     let (digits, unit) = match text.char_indices().last() {
         Some((at, 'm')) => (&text[..at], 1e-3),
         Some((at, 'u')) => (&text[..at], 1e-6),
         Some((at, 'n')) => (&text[..at], 1e-9),
         _ => (text, 1.0),
     };
-    let whole: u32 = digits.parse().map_err(|_| {
-        format!("the tolerance {text:?} is not a whole number, alone or with the suffix m, u or n")
-    })?;
+    let whole: u32 = digits
+        .parse()
+        .map_err(|_| ObjectError::Tolerance(text.to_owned()))?;
     Ok(f64::from(whole) * unit)
 }
 
@@ -194,7 +223,7 @@ struct Amount {
 
 impl ObjectSpec {
     /// The bounds and behavior, for one Kubernetes version.
-    fn into_model(self, compat: Compat) -> Result<Spec, String> {
+    fn into_model(self, compat: Compat) -> Result<Spec, ObjectError> {
         let mut model = Spec::new(self.min_replicas.unwrap_or(1), self.max_replicas);
         model.compat = compat;
         let window = model.downscale_stabilization;
@@ -209,7 +238,7 @@ impl ObjectSpec {
         if problems.is_empty() {
             Ok(model)
         } else {
-            Err(problems.join("; "))
+            Err(ObjectError::Invalid(problems))
         }
     }
 }
@@ -282,7 +311,7 @@ enum PolicyKind {
 
 impl RulesSpec {
     /// Overrides the defaults in `rules` with the fields that are set.
-    fn apply_to(self, mut rules: ScalingRules) -> Result<ScalingRules, String> {
+    fn apply_to(self, mut rules: ScalingRules) -> Result<ScalingRules, ObjectError> {
         if let Some(seconds) = self.stabilization_window_seconds {
             rules.window = Duration::from_secs(seconds);
         }

@@ -211,7 +211,7 @@ impl Policy for HpaPolicy {
         }
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
         if self.next_reconcile.is_some_and(|next| signal.now < next) {
             return Decision::new(self.wanted, self.why.clone());

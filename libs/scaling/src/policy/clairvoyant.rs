@@ -155,7 +155,7 @@ impl Policy for Clairvoyant {
 
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
 
         let elapsed = signal.now.since(plan_start);

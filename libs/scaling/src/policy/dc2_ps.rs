@@ -93,12 +93,12 @@ impl Policy for Dc2Ps {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
         match self.estimator.learn(signal) {
             Ok(Some(interval)) => self.learn(&interval, signal.ready),
             Ok(None) => return Decision::new(self.wanted, self.why.clone()),
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         }
 
         let needed = self.needed();

@@ -294,11 +294,11 @@ impl Policy for Kalman {
 
         let interval = match learned {
             Ok(interval) => interval,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
 
         let slots = self.slots_of(signal.ready);

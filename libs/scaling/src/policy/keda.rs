@@ -90,7 +90,7 @@ impl Policy for Keda {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
         let is_poll_due = self.next_poll.is_none_or(|next| signal.now >= next);
         if is_poll_due && let Some(decision) = self.poll(signal.now, backlog) {

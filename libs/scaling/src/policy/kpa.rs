@@ -156,7 +156,7 @@ impl Policy for Kpa {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
         // Knative also counts a request that came and went between two readings.
         self.record(signal.now, backlog.max(signal.arrivals.min(1)));

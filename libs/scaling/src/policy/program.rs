@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::Serialize;
+use tally_base::Cause;
 
 use crate::{Decision, Policy, Rules, Signal};
 
@@ -12,7 +13,7 @@ pub trait ExternalScaler: fmt::Debug + Send {
     ///
     /// # Errors
     /// If the program has exited or is unresponsive.
-    fn ask(&mut self, request: &str) -> Result<Option<String>, String>;
+    fn ask(&mut self, request: &str) -> Result<Option<String>, Cause>;
 }
 
 /// The external scaler where no program can run.
@@ -20,8 +21,8 @@ pub trait ExternalScaler: fmt::Debug + Send {
 pub struct NoExternalScaler;
 
 impl ExternalScaler for NoExternalScaler {
-    fn ask(&mut self, _request: &str) -> Result<Option<String>, String> {
-        Err("no program can be started here".to_owned())
+    fn ask(&mut self, _request: &str) -> Result<Option<String>, Cause> {
+        Err("no program can be started here".into())
     }
 }
 
@@ -84,7 +85,7 @@ impl ProgramPolicy {
         }
     }
 
-    fn request(&self, signal: &Signal) -> Result<String, String> {
+    fn request(&self, signal: &Signal) -> Result<String, Cause> {
         let (waiting, working) = signal
             .reading
             .map_or((0, 0), |reading| (reading.visible, reading.in_flight));
@@ -111,11 +112,11 @@ impl ProgramPolicy {
             objective: self.rules.objective.as_secs_f64(),
             interval: work,
         };
-        serde_json::to_string(&request).map_err(|error| error.to_string())
+        Ok(serde_json::to_string(&request)?)
     }
 
     /// Asks the program; none if it has not answered yet.
-    fn ask(&mut self, signal: &Signal) -> Result<Option<f64>, String> {
+    fn ask(&mut self, signal: &Signal) -> Result<Option<f64>, Cause> {
         // Only a check: the program is not asked about a missing or stale reading.
         signal.backlog(self.rules.stale_after)?;
         let request = self.request(signal)?;
@@ -134,7 +135,7 @@ impl ProgramPolicy {
                 excerpt.escape_debug()
             )
         };
-        number.map(Some).ok_or_else(not_a_number)
+        Ok(Some(number.ok_or_else(not_a_number)?))
     }
 }
 
@@ -156,7 +157,7 @@ impl Policy for ProgramPolicy {
                 Decision::new(self.wanted, format!("the program answered {number}"))
             }
             Ok(None) => Decision::new(self.wanted, "the program has not answered yet".to_owned()),
-            Err(reason) => Decision::hold(self.wanted, &reason),
+            Err(reason) => Decision::hold(self.wanted, reason),
         }
     }
 }
@@ -175,7 +176,7 @@ mod tests {
     struct Reply(Vec<Result<Option<&'static str>, &'static str>>);
 
     impl ExternalScaler for Reply {
-        fn ask(&mut self, request: &str) -> Result<Option<String>, String> {
+        fn ask(&mut self, request: &str) -> Result<Option<String>, Cause> {
             let requested: serde_json::Value = serde_json::from_str(request).unwrap();
             assert_eq!(
                 (requested["waiting"].as_u64(), requested["layer"].as_str()),
@@ -184,7 +185,7 @@ mod tests {
             self.0
                 .remove(0)
                 .map(|line| line.map(str::to_owned))
-                .map_err(str::to_owned)
+                .map_err(Cause::from)
         }
     }
 

@@ -66,7 +66,7 @@ impl Policy for Threshold {
             Ok(backlog) => backlog,
             Err(reason) => {
                 self.low_since = None;
-                return Decision::hold(self.wanted, &reason);
+                return Decision::hold(self.wanted, reason);
             }
         };
 

@@ -38,7 +38,7 @@ impl Policy for ThresholdReport {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
-            Err(reason) => return Decision::hold(self.wanted, &reason),
+            Err(reason) => return Decision::hold(self.wanted, reason),
         };
 
         let threshold = u64::from(self.rules.threshold);

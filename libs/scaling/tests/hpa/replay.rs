@@ -167,6 +167,7 @@ fn a_spec_is_read_as_the_server_writes_it() {
     assert!(
         ExternalObject::read(&plain, Compat::V1_20)
             .unwrap_err()
+            .to_string()
             .contains("External")
     );
 }
@@ -197,7 +198,9 @@ fn a_tolerance_of_a_behavior_is_read() {
         (json!({ "tolerance": "-1" }), "tolerance"),
         (json!({ "patience": 3 }), "patience"),
     ] {
-        let problem = ExternalObject::read(&object(rules), Compat::V1_28).unwrap_err();
+        let problem = ExternalObject::read(&object(rules), Compat::V1_28)
+            .unwrap_err()
+            .to_string();
         assert!(problem.contains(why), "{problem}");
     }
 }
@@ -205,9 +208,9 @@ fn a_tolerance_of_a_behavior_is_read() {
 /// Quantities are whole numbers, alone, in thousandths or in thousands.
 #[test]
 fn quantities() {
-    assert_eq!(parse_milli("4"), Ok(4_000));
-    assert_eq!(parse_milli("250m"), Ok(250));
-    assert_eq!(parse_milli("2k"), Ok(2_000_000));
+    assert_eq!(parse_milli("4").unwrap(), 4_000);
+    assert_eq!(parse_milli("250m").unwrap(), 250);
+    assert_eq!(parse_milli("2k").unwrap(), 2_000_000);
     for bad in ["", "m", "1.5", "4Gi", "9223372036854775807"] {
         assert!(parse_milli(bad).is_err(), "{bad}");
     }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use tally_base::Instant;
-use tally_scaling::{Interval, Policy, Reading, Signal};
+use tally_scaling::{Interval, Policy, Reading, Signal, SignalError};
 
 /// A small random number generator (SplitMix64, Steele et al. 2014): tests need no more.
 pub(crate) struct Rng(u64);
@@ -148,7 +148,7 @@ impl Layer {
         }
     }
 
-    fn signal(&self, now: f64, arrivals: u64, interval: Option<Result<Interval, String>>) -> Signal {
+    fn signal(&self, now: f64, arrivals: u64, interval: Option<Result<Interval, SignalError>>) -> Signal {
         let at = Instant::ZERO + Duration::from_secs_f64(now);
         let busy = self.sets.iter().filter(|free| **free > now).count() as u64;
         Signal {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_roles::autoscaler::ExternalScalers;
 use tally_scaling::ExternalScaler;
 use tally_supervisor::{Coprocess, Script};
@@ -15,7 +16,7 @@ pub fn external_scalers(script: Script, timeout: Duration) -> ExternalScalers {
 struct ScalerScript(Coprocess);
 
 impl ExternalScaler for ScalerScript {
-    fn ask(&mut self, question: &str) -> Result<Option<String>, String> {
-        self.0.ask(question)
+    fn ask(&mut self, question: &str) -> Result<Option<String>, Cause> {
+        Ok(self.0.ask(question)?)
     }
 }

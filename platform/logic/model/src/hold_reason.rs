@@ -52,7 +52,7 @@ mod tests {
         let reason = signal.backlog(std::time::Duration::ZERO).unwrap_err();
         let decision = policy(Scaler::ThresholdReport, rules, &LoadForecast::default()).decide(&signal);
         assert!(decision.held);
-        assert_eq!(HoldReason::text_in(&decision.why), reason);
+        assert_eq!(HoldReason::text_in(&decision.why), reason.to_string());
     }
 
     #[test]

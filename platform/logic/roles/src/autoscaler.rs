@@ -19,7 +19,7 @@ use tally_model::{
     Change, Deadline, Instant, Layer, Machine, Observation, PlatformConfig, Put, QueueName, Scaler, SetId,
     SetRecord, SetState,
 };
-use tally_scaling::{ExternalScaler, NoExternalScaler, PolicySet, ProgramPolicy, Rules};
+use tally_scaling::{ExternalScaler, NoExternalScaler, PolicySet, ProgramPolicy, Rules, SignalError};
 
 use crate::fleet::{SCALE_PREFIX, SETS_PREFIX, ScaleTarget, scale_key};
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
@@ -265,7 +265,7 @@ impl Autoscaler {
                 let layers: Vec<Layer> = self.active_scalers.iter().map(LayerScaler::layer).collect();
                 report.intervals_since(&earlier, &layers)
             }
-            Err(error) => Err(format!("the report cannot be read: {error}")),
+            Err(error) => Err(SignalError::Unreadable(error.to_string())),
         };
 
         for scaler in &mut self.active_scalers {

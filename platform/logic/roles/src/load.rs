@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_model::{ByLayer, Instant, Layer};
-use tally_scaling::Interval;
+use tally_scaling::{Interval, SignalError};
 
 /// The prefix to watch for load reports.
 pub const LOAD_PREFIX: &str = "load/";
@@ -83,12 +83,16 @@ impl LoadReport {
     ///
     /// # Errors
     /// Counters or time went backwards, which no scheduler does, so the report is unusable.
-    pub fn intervals_since(&self, earlier: &Self, layers: &[Layer]) -> Result<ByLayer<Interval>, String> {
+    pub fn intervals_since(
+        &self,
+        earlier: &Self,
+        layers: &[Layer],
+    ) -> Result<ByLayer<Interval>, SignalError> {
         let zero_report = Self::starting_at(self.since);
         let is_same_scheduler = earlier.since == self.since;
         let earlier = if is_same_scheduler { earlier } else { &zero_report };
         if self.at < earlier.at {
-            return Err("the report is older than the one before".to_owned());
+            return Err(SignalError::OutOfOrder);
         }
 
         let length = self.at.since(earlier.at);
@@ -96,7 +100,7 @@ impl LoadReport {
         for &layer in layers {
             intervals[layer] = self.layers[layer]
                 .minus(&earlier.layers[layer], length)
-                .ok_or_else(|| "the counters of the report went backwards".to_owned())?;
+                .ok_or(SignalError::CountersFell)?;
         }
         Ok(intervals)
     }

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tally_base::Cause;
 use tally_expression::{Call, Expression, quote};
 use tally_local::{Options, Platform};
 use tally_model::{CertifiedTask, Instant, Job, Outcome, PlatformConfig};
 
 use crate::args::Calc;
 use crate::gateway::Refusal;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::gateway::{Client, Submission};
 use tally_platform_target::{Local, wait_until_ready};
 use tally_runner::run::Interrupt;

@@ -4,13 +4,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use tally_base::Cause;
 use tally_local::{Operator, StateFile};
 use tally_supervisor::poll_until;
 
 use crate::args::Down;
 use crate::status::read_state;
 use crate::up::is_alive;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 /// How long the platform may take to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);

@@ -15,10 +15,11 @@ mod topics;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use tally_base::Cause;
 use tally_commands::overwrite::{self, Kind};
 use tally_config::{Expectation, Metric, MetricRef};
 use tally_history::write_documents;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_reports::{
     Evaluation, EvaluationSection, Recovery, Venue, evaluation_html, evaluation_markdown, evaluation_metrics,
 };

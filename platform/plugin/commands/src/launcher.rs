@@ -58,14 +58,16 @@ impl Launcher for Platform {
         self.target.name()
     }
 
-    fn check(&self, experiment: &Experiment) -> Result<(), String> {
+    fn check(&self, experiment: &Experiment) -> Result<(), TrialError> {
         if self.target == Location::Sim && calls_modules(experiment) {
-            return Err(crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned());
+            return Err(TrialError::Refused(
+                crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned(),
+            ));
         }
 
         // Only a refusal is a problem of the input. Other errors are left for the trial to report.
         if self.attach
-            && let Err(TrialError::Refused(problem)) = attached(experiment.platform())
+            && let Err(problem @ TrialError::Refused(_)) = attached(experiment.platform())
         {
             return Err(problem);
         }
@@ -74,9 +76,8 @@ impl Launcher for Platform {
 
     fn check_inputs(&self, experiment: &Experiment, plan: &Plan) -> Result<(), TrialError> {
         tally_commands::Services.check_inputs(experiment, plan)?;
-        Functions::of(experiment, &self.modules)
-            .map(drop)
-            .map_err(TrialError::Refused)
+        Functions::of(experiment, &self.modules)?;
+        Ok(())
     }
 
     fn register_secrets(&self, experiment: &Experiment, runs: &Path) -> Vec<String> {

@@ -1,11 +1,12 @@
 //! `up`, `down` and `status` for the targets `kind` and `kube`.
 
 use serde_json::json;
+use tally_base::Cause;
 use tally_platform_cluster::{LOAD_NAMESPACE, Operator, PodSummary, SYSTEM_NAMESPACE, WORKERS_NAMESPACE};
 
 use crate::args::{ClusterArgs, Down, Status, Up};
 use crate::cluster_state::ClusterState;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
 /// The cluster that the flags select.

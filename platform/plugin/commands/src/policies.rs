@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use serde_json::json;
+use tally_base::Cause;
 use tally_config::{Experiment, Plan};
 use tally_core::Silent;
 use tally_history::write_documents;
@@ -20,7 +21,7 @@ use tally_platform_target::Functions;
 use tally_simulated::Costs;
 
 use crate::simulate::{PolicyResult, Scenario, run_parallel};
-use tally_output::{Cause, CommandError, Exit, Output, Progress};
+use tally_output::{CommandError, Exit, Output, Progress};
 use tally_runner::run::Interrupt;
 
 /// The page of a comparison of policies.

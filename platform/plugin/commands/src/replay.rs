@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use serde_json::json;
+use tally_base::Cause;
 use tally_config::{Experiment, Plan};
 use tally_history::{Environment, RunReader, RunStart, RunWriter};
 use tally_platform_config::PlatformExperiment;
@@ -17,7 +18,7 @@ use crate::args::Replay;
 use crate::sim::parse_protocols;
 use crate::simulate::{Facts, Setup, run_trial};
 use tally_commands::Global;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 use tally_runner::run::{Watch, plan_of};
 use tally_trial::tag_of;
 

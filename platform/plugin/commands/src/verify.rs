@@ -7,9 +7,10 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tally_base::Cause;
 use tally_model::PublicKeys;
 use tally_model::http::HttpRequest;
-use tally_output::{Cause, CommandError, Exit, Output};
+use tally_output::{CommandError, Exit, Output};
 
 use crate::args::{GatewayArgs, Verify};
 use crate::gateway;

@@ -5,6 +5,7 @@ mod arm;
 mod availability;
 mod bundle;
 mod conditions;
+mod error;
 mod gateway;
 mod objects;
 mod ownership;
@@ -19,6 +20,7 @@ pub use arm::Arm;
 pub use availability::{LOST_NODE_WORKERS, kind_cluster_exists, kind_workers, remove_with_data};
 pub use bundle::Bundle;
 pub(crate) use conditions::kind_conditions;
+pub use error::DeployError;
 pub use objects::cluster_scoped_objects;
 pub use ownership::{claim_for_user, is_disposable, name_for_user, require_disposable, stop_and_keep_data};
 use script::Script;
@@ -48,17 +50,14 @@ impl Deploy {
     ///
     /// # Errors
     /// If `$TALLY_DEPLOY_DIR` names something else, or the state directory cannot be written.
-    pub fn locate(bundle: Bundle) -> Result<Self, String> {
+    pub fn locate(bundle: Bundle) -> Result<Self, DeployError> {
         if let Some(dir) = find_deploy_directory()? {
             return Ok(Self { dir, bundle });
         }
         let dir = bundle.unpack_directory();
-        bundle.unpack(&dir).map_err(|error| {
-            format!(
-                "the manifests cannot be unpacked to {}: {error}; TALLY_STATE_DIR chooses another place",
-                dir.display()
-            )
-        })?;
+        bundle
+            .unpack(&dir)
+            .map_err(|error| DeployError::Unpack(dir.clone(), error))?;
         Ok(Self { dir, bundle })
     }
 
@@ -70,7 +69,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last lines of the script's output.
-    pub fn ensure_cluster(&self, name: &str, arms: &[Arm], cx: &dyn Context) -> Result<(), String> {
+    fn ensure_cluster(&self, name: &str, arms: &[Arm], cx: &dyn Context) -> Result<(), DeployError> {
         let mut up = self
             .script("kind/cluster.sh")
             .args(["up", "--name", name, "--no-install"]);
@@ -84,7 +83,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    fn provide_images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), String> {
+    fn provide_images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), DeployError> {
         if build {
             // Without a program, the script builds one from the checkout.
             let program = self.bundle.has_roles.then(current_exe).transpose()?;
@@ -102,7 +101,7 @@ impl Deploy {
     }
 
     /// Applies an overlay of `kind` or `eks`. Its roles stay stopped, because they would run with the overlay's configuration.
-    fn apply(&self, target: &ClusterTarget, overlay: &str, cx: &dyn Context) -> Result<(), String> {
+    fn apply(&self, target: &ClusterTarget, overlay: &str, cx: &dyn Context) -> Result<(), DeployError> {
         let provider = if target.kind_cluster.is_some() {
             "kind"
         } else {
@@ -118,32 +117,28 @@ impl Deploy {
     ///
     /// # Errors
     /// The last lines of the script's output.
-    pub fn remove_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
+    pub fn remove_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), DeployError> {
         let down = self.script("kind/cluster.sh").args(["down", "--name", name]);
         down.run(cx)?;
         // A checkout or the user's own copy is not ours to remove.
         if self.dir != self.bundle.unpack_directory() {
             return Ok(());
         }
-        std::fs::remove_dir_all(&self.dir)
-            .map_err(|error| format!("{} was not removed: {error}", self.dir.display()))
+        std::fs::remove_dir_all(&self.dir).map_err(|error| DeployError::NotRemoved(self.dir.clone(), error))
     }
 }
 
-fn current_exe() -> Result<PathBuf, String> {
-    std::env::current_exe().map_err(|error| format!("the running binary cannot be found: {error}"))
+fn current_exe() -> Result<PathBuf, DeployError> {
+    std::env::current_exe().map_err(DeployError::NoBinary)
 }
 
 /// The directory that `$TALLY_DEPLOY_DIR` names, or a deploy/ in or above the working directory or this program's.
-fn find_deploy_directory() -> Result<Option<PathBuf>, String> {
+fn find_deploy_directory() -> Result<Option<PathBuf>, DeployError> {
     if let Some(configured) = std::env::var_os("TALLY_DEPLOY_DIR").filter(|configured| !configured.is_empty())
     {
         let configured = PathBuf::from(configured);
         if !is_tally_deploy_directory(&configured) {
-            return Err(format!(
-                "TALLY_DEPLOY_DIR names {}, which has no manifests: unset it, or write them with `tally init --deploy DIR`",
-                configured.display()
-            ));
+            return Err(DeployError::NoManifests(configured));
         }
         return Ok(Some(configured));
     }

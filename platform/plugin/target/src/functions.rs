@@ -18,7 +18,7 @@ use tally_trial::TrialError;
 use tally_wasm::{Completion, ECHO_MODULE};
 
 use crate::gateway::Client;
-use crate::modules::{Module, Modules, refuse_secrets_in_expressions};
+use crate::modules::{FunctionError, Module, Modules, refuse_secrets_in_expressions};
 use crate::world::World;
 
 /// Long enough for the largest module on a slow disk.
@@ -41,7 +41,7 @@ impl Functions {
     ///
     /// # Errors
     /// The first that cannot be a function, or an expression that contains a secret.
-    pub fn of(experiment: &Experiment, modules: &Modules) -> Result<Self, String> {
+    pub fn of(experiment: &Experiment, modules: &Modules) -> Result<Self, FunctionError> {
         refuse_secrets_in_expressions(experiment)?;
         let mut functions = Self {
             call_time_limit: experiment.platform().call_time_limit(),

@@ -161,7 +161,7 @@ impl Load for HttpLoad<'_> {
         if sends_before_load {
             let layers = tally_platform_config::on_demand_layers_in_use(self.trial.experiment);
             if !layers.is_empty() {
-                self.world.activate(&layers).map_err(TrialError::Setup)?;
+                self.world.activate(&layers).map_err(TrialError::setup)?;
             }
         }
         self.requests.prepare()

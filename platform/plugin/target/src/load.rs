@@ -93,7 +93,7 @@ impl<'a> PlatformLoad<'a> {
         }
 
         if let Err(problem) = self.world.activate(layers) {
-            trial.event(&problem);
+            trial.event(&problem.to_string());
         }
     }
 

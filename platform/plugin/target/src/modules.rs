@@ -4,17 +4,80 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use tally_base::Cause;
 use tally_config::Experiment;
 use tally_model::function::{Variables, Version};
 use tally_platform_config::{PlatformExperiment as _, Variable, listed_texts};
 use tally_request::{Name, Scope};
 use tally_secrets::{Secret, looks_generated};
-use tally_wasm::{Deployment, Program, Salt, embed_variables, names_handler, read_function, version_of};
+use tally_trial::TrialError;
+use tally_wasm::{
+    BadModule, Deployment, Program, Salt, embed_variables, names_handler, read_function, version_of,
+};
 
 /// A shorter value keeps no secret, and masking `1` or `debug` would garble other text.
 const MIN_MASKED_BYTES: usize = 6;
 /// Begins the name of the environment variable that stands for a literal value in the stored experiment.
 const LITERAL_PREFIX: &str = "TALLY_";
+
+/// Why the functions of an experiment cannot be deployed as it says.
+#[derive(Debug, thiserror::Error)]
+pub enum FunctionError {
+    /// A function's file cannot be read, or is no module or handler.
+    #[error("function `{name}`: {}: {source}", path.display())]
+    File {
+        /// The function.
+        name: String,
+        /// Its file.
+        path: PathBuf,
+        /// The cause.
+        source: Cause,
+    },
+    /// The built-in function does not compile.
+    #[error(transparent)]
+    BuiltIn(#[from] BadModule),
+    /// A stored experiment lacks the value of the variable that this text describes.
+    #[error("{0} is not stored")]
+    NotStored(String),
+    /// The value of a variable cannot be filled in.
+    #[error(transparent)]
+    Value(#[from] TrialError),
+    /// A variable has an invalid name or exceeds a limit.
+    #[error("function `{function}`: {source}")]
+    Variable {
+        /// The function.
+        function: String,
+        /// The cause.
+        source: Cause,
+    },
+    /// A load would store a secret.
+    #[error(
+        "`expr` of the load `{load}` contains the value of the variable `{variable}`, which a run must not store; \
+         let the function read it from its environment, or send it in an HTTP `request`"
+    )]
+    SecretInExpression {
+        /// The load.
+        load: String,
+        /// The variable whose value is secret.
+        variable: String,
+    },
+}
+
+impl FunctionError {
+    fn of_file(name: &str, path: &Path, source: impl Into<Cause>) -> Self {
+        Self::File {
+            name: name.to_owned(),
+            path: path.to_owned(),
+            source: source.into(),
+        }
+    }
+}
+
+impl From<FunctionError> for TrialError {
+    fn from(error: FunctionError) -> Self {
+        Self::Refused(error.to_string())
+    }
+}
 
 /// A function as it is deployed.
 #[derive(Debug)]
@@ -32,11 +95,11 @@ pub(crate) struct Module {
 }
 
 impl Module {
-    pub(crate) fn new(bytes: Vec<u8>, is_http: bool, variables: Variables) -> Result<Self, String> {
+    pub(crate) fn new(bytes: Vec<u8>, is_http: bool, variables: Variables) -> Result<Self, BadModule> {
         // The salt is invisible to the function.
         let with_variables = embed_variables(bytes.clone(), &variables, &Salt::default());
         Ok(Self {
-            program: Program::compile(&with_variables).map_err(|error| error.to_string())?,
+            program: Program::compile(&with_variables)?,
             unsalted_version: version_of(&bytes),
             first_deployed_version: OnceLock::new(),
             bytes,
@@ -45,21 +108,16 @@ impl Module {
         })
     }
 
-    fn read(name: &str, path: &Path, is_http: bool, variables: Variables) -> Result<Self, String> {
+    fn read(name: &str, path: &Path, is_http: bool, variables: Variables) -> Result<Self, FunctionError> {
         let deployment = Deployment {
             name,
             is_http,
             variables: &variables,
         };
-        let bytes = read_function(path, &deployment).map_err(|error| error.to_string());
-        bytes
-            .and_then(|bytes| Self::new(bytes, is_http, variables))
-            .map_err(|problem| describe_problem(name, path, &problem))
+        let bytes =
+            read_function(path, &deployment).map_err(|error| FunctionError::of_file(name, path, error))?;
+        Self::new(bytes, is_http, variables).map_err(|error| FunctionError::of_file(name, path, error))
     }
-}
-
-fn describe_problem(name: &str, path: &Path, problem: &dyn std::fmt::Display) -> String {
-    format!("function `{name}`: {}: {problem}", path.display())
 }
 
 /// The modules of a run. Each is read once, because loading a handler takes seconds. Clones share them.
@@ -73,7 +131,7 @@ impl Modules {
         experiment: &Experiment,
         name: &str,
         path: &Path,
-    ) -> Result<Arc<Module>, String> {
+    ) -> Result<Arc<Module>, FunctionError> {
         let (is_http, variables) = (experiment.serves_http(name), variables(experiment, name)?);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // The arms of a comparison may deploy one path in several ways.
@@ -94,10 +152,10 @@ impl Modules {
 ///
 /// # Errors
 /// The first that cannot be a function, or an expression that contains a secret.
-pub fn check_function_files(experiment: &Experiment) -> Result<(), String> {
+pub fn check_function_files(experiment: &Experiment) -> Result<(), FunctionError> {
     refuse_secrets_in_expressions(experiment)?;
     for (name, path) in experiment.functions() {
-        std::fs::metadata(path).map_err(|error| describe_problem(name, path, &error))?;
+        std::fs::metadata(path).map_err(|error| FunctionError::of_file(name, path, error))?;
         if !names_handler(path) {
             Module::read(name, path, experiment.serves_http(name), Variables::default())?;
         }
@@ -112,20 +170,24 @@ fn declared_variables<'a>(experiment: &'a Experiment, function: &str) -> &'a [Va
 }
 
 /// The variables of a function, with the values that they take from the environment.
-fn variables(experiment: &Experiment, function: &str) -> Result<Variables, String> {
+fn variables(experiment: &Experiment, function: &str) -> Result<Variables, FunctionError> {
     let mut variables = Variables::default();
     for Variable { name, value } in declared_variables(experiment, function) {
         let place = format!("the variable `{name}` of the function `{function}`");
-        let template = value.as_ref().ok_or_else(|| format!("{place} is not stored"))?;
+        let template = value
+            .as_ref()
+            .ok_or_else(|| FunctionError::NotStored(place.clone()))?;
         let scope = Scope {
             environment: environment_of(template.names()).collect(),
             ..Scope::default()
         };
-        let value =
-            tally_load::scope::render_word(template, &scope, &place).map_err(|error| error.to_string())?;
+        let value = tally_load::scope::render_word(template, &scope, &place)?;
         variables
             .set(name, &value)
-            .map_err(|problem| format!("function `{function}`: {problem}"))?;
+            .map_err(|problem| FunctionError::Variable {
+                function: function.to_owned(),
+                source: problem.into(),
+            })?;
     }
     Ok(variables)
 }
@@ -169,7 +231,7 @@ fn secret_values(experiment: &Experiment) -> Vec<Secret> {
 
 /// Refuses a load whose `expr` contains the secret value of a variable. The stored experiment would have a placeholder there,
 /// which nothing expands, so the run could not be repeated.
-pub(crate) fn refuse_secrets_in_expressions(experiment: &Experiment) -> Result<(), String> {
+pub(crate) fn refuse_secrets_in_expressions(experiment: &Experiment) -> Result<(), FunctionError> {
     let secrets = secret_values(experiment);
     if secrets.is_empty() {
         return Ok(());
@@ -182,11 +244,10 @@ pub(crate) fn refuse_secrets_in_expressions(experiment: &Experiment) -> Result<(
                 .strip_prefix(LITERAL_PREFIX)
                 .filter(|_| *typed)
                 .unwrap_or(variable);
-            return Err(format!(
-                "`expr` of the load `{}` contains the value of the variable `{name}`, which a run must not store; \
-                 let the function read it from its environment, or send it in an HTTP `request`",
-                load.name
-            ));
+            return Err(FunctionError::SecretInExpression {
+                load: load.name.clone(),
+                variable: name.to_owned(),
+            });
         }
     }
     Ok(())

@@ -12,6 +12,29 @@ use tally_core::Context;
 /// Interval between two readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Why a platform did not become ready.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadyError {
+    /// Some layers lack sets.
+    #[error(
+        "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready_sets:?}); logs are in {logs}",
+        waited.as_secs_f64()
+    )]
+    TooFewSets {
+        /// How many each layer needs.
+        wanted_sets: u64,
+        /// How many each layer has; empty if the gateway does not respond.
+        ready_sets: Vec<u64>,
+        /// Until the timeout, or until the wait was cancelled.
+        waited: Duration,
+        /// Where the platform's logs are.
+        logs: String,
+    },
+    /// The cluster cannot start the workers, so waiting is of no use.
+    #[error(transparent)]
+    Cluster(#[from] tally_platform_cluster::Error),
+}
+
 /// Returns when every layer has its first sets ready.
 ///
 /// # Errors
@@ -21,7 +44,7 @@ pub fn wait_until_ready(
     platform: &PlatformConfig,
     timeout: Duration,
     cx: &dyn Context,
-) -> Result<(), String> {
+) -> Result<(), ReadyError> {
     let wanted_sets = match platform.scaler {
         Scaler::Fixed(sets) => u64::from(sets),
         _ => u64::from(platform.bounds.min),
@@ -53,11 +76,12 @@ pub fn wait_until_ready(
 
         world.check_start()?;
         if poller.is_expired() || cx.is_cancelled() {
-            return Err(format!(
-                "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready_sets:?}); logs are in {}",
-                poller.elapsed().as_secs_f64(),
-                world.logs()
-            ));
+            return Err(ReadyError::TooFewSets {
+                wanted_sets,
+                ready_sets,
+                waited: poller.elapsed(),
+                logs: world.logs(),
+            });
         }
 
         let ready_layers = ready_sets.iter().filter(|sets| **sets >= wanted_sets).count();

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tally_base::Cause;
 use tally_config::{Plan, Share};
 use tally_core::Silent;
 use tally_history::TrialWriter;
@@ -40,7 +41,7 @@ pub struct Rehearsed {
 ///
 /// # Errors
 /// If the generator, the stream or the disk fails.
-pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<Rehearsed, String> {
+pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<Rehearsed, Cause> {
     let plan = Arc::new(plan);
     let address = Address {
         target,
@@ -48,7 +49,7 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         trial: 1,
         agent_count: 0,
     };
-    let driver = &LoadDriver::new(&plan, address, Share::ALL).map_err(|error| error.to_string())?;
+    let driver = &LoadDriver::new(&plan, address, Share::ALL)?;
 
     let writer = SharedWriter::from(writer);
     let recorder = Recorder::new(writer.clone(), driver.lookup(), None);
@@ -67,13 +68,13 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         let lanes = driver.send(start, &cx, record);
         wait_for_answers(&recorder);
         done.store(true, Ordering::Release);
-        lanes.map_err(|error| error.to_string())
+        lanes
     })?;
 
     let reports: Vec<_> = lanes.into_iter().map(|lane| lane.report).collect();
     let counts = recorder.counts();
     recorder.finish();
-    writer.finish().map_err(|error| error.to_string())?;
+    writer.finish()?;
     Ok(Rehearsed {
         sent: counts.sent,
         accepted: counts.accepted,

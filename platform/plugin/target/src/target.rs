@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tally_agents::AgentHosts;
+use tally_base::Cause;
 use tally_core::{Capabilities, Context as _};
 use tally_history::Sample;
 use tally_local::Options;
@@ -40,7 +41,7 @@ pub struct Platform {
 
 impl Target for Platform {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
-        let functions = Functions::of(trial.experiment, &self.modules).map_err(TrialError::Refused)?;
+        let functions = Functions::of(trial.experiment, &self.modules)?;
         let oracle = functions.oracle(trial)?;
 
         let config = trial.experiment.platform();
@@ -51,9 +52,9 @@ impl Target for Platform {
                 if started.is_err()
                     && let Err(problem) = arm.release_metrics_adapter(target)
                 {
-                    trial.event(&problem);
+                    trial.event(&problem.to_string());
                 }
-                let platform = started.map_err(TrialError::Setup)?;
+                let platform = started.map_err(TrialError::setup)?;
                 (Box::new(Cluster(platform.clone())), Some(Box::new(platform)))
             }
             None if self.attach => (Box::new(Local(attached(config)?)), None),
@@ -76,7 +77,9 @@ impl Target for Platform {
         });
 
         if let Err(error) = running.prepare() {
-            running.stop().unwrap_or_else(|problem| trial.event(&problem));
+            running
+                .stop()
+                .unwrap_or_else(|problem| trial.event(&problem.to_string()));
             return Err(error);
         }
         Ok(running)
@@ -100,10 +103,9 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, OwnedPlatform), TrialError
         daemon: false,
         timeout: START_TIMEOUT,
     };
-    let platform =
-        tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
+    let platform = tally_local::Platform::start(&options).map_err(TrialError::setup)?;
     let world = Local(platform.state().clone());
-    wait_until_ready(&world, &options.platform, START_TIMEOUT, trial).map_err(TrialError::Setup)?;
+    wait_until_ready(&world, &options.platform, START_TIMEOUT, trial).map_err(TrialError::setup)?;
     Ok((
         world,
         OwnedPlatform {
@@ -177,7 +179,7 @@ impl Deployment for RunningPlatform<'_> {
         })
     }
 
-    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, Cause> {
         self.world.agent_hosts(count, limit)
     }
 
@@ -222,13 +224,13 @@ impl Deployment for RunningPlatform<'_> {
         }
     }
 
-    fn stop(self: Box<Self>) -> Result<(), String> {
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
         drop((self.sampler, self.world));
         let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
         let stopped = started.map_or(Ok(()), StartedPlatform::stop);
         let released = self
             .cluster
             .map_or(Ok(()), |(target, arm)| arm.release_metrics_adapter(target));
-        stopped.and(released)
+        stopped.and(released.map_err(Cause::from))
     }
 }

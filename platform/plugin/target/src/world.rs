@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tally_agents::AgentHosts;
+use tally_base::Cause;
 use tally_config::Experiment;
 use tally_core::{Capabilities, FaultError, FaultSpec};
 use tally_model::{Layer, Observation};
@@ -45,7 +46,7 @@ pub trait World: Sync {
     ///
     /// # Errors
     /// If the cluster refuses.
-    fn activate(&self, _layers: &[Layer]) -> Result<(), String> {
+    fn activate(&self, _layers: &[Layer]) -> Result<(), tally_platform_cluster::Error> {
         Ok(())
     }
     /// Where the logs are, as a hint for error messages.
@@ -62,7 +63,7 @@ pub trait World: Sync {
     ///
     /// # Errors
     /// If waiting for them is of no use.
-    fn check_start(&self) -> Result<(), String> {
+    fn check_start(&self) -> Result<(), tally_platform_cluster::Error> {
         Ok(())
     }
     /// Inputs and decisions of its live autoscalers, if it has any; `trial_start` is in wall-clock nanoseconds.
@@ -75,8 +76,8 @@ pub trait World: Sync {
     ///
     /// # Errors
     /// If they do not start, or if the platform has no cluster.
-    fn agent_hosts(&self, _agents: u32, _time_limit: Duration) -> Result<AgentHosts, String> {
-        Err("the platform runs on this host: leave out --in-cluster".to_owned())
+    fn agent_hosts(&self, _agents: u32, _time_limit: Duration) -> Result<AgentHosts, Cause> {
+        Err("the platform runs on this host: leave out --in-cluster".into())
     }
     /// Called before the load.
     ///
@@ -94,5 +95,5 @@ pub(crate) trait StartedPlatform: Send {
     /// Restarts parts that are not under test and were lost; returns a message about it.
     fn maintain(&mut self) -> Option<String>;
     /// Stops it and removes what it made.
-    fn stop(self: Box<Self>) -> Result<(), String>;
+    fn stop(self: Box<Self>) -> Result<(), Cause>;
 }

@@ -9,14 +9,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use serde::de::DeserializeOwned;
+use tally_base::Cause;
 use tokio::process::Child;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::protocol::{
-    CONNECTION_WINDOW, Call, Failure, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode,
-};
+use super::protocol::{CONNECTION_WINDOW, Call, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode};
 use crate::command::{last_lines, read_from_start};
 use crate::lock;
 
@@ -64,7 +63,7 @@ enum CallError {
 async fn exchange<T: DeserializeOwned>(
     sender: &SendRequest<Bytes>,
     call: &Call,
-) -> Result<(Result<T, String>, Tunnel), Failure> {
+) -> Result<(Result<T, String>, Tunnel), Cause> {
     let request = http::Request::post("http://agent/")
         .header(HEADER, serde_json::to_vec(call)?)
         .body(())?;
@@ -101,7 +100,7 @@ impl Agent {
             let connection = tokio::spawn(connection).abort_handle();
             let (reply, _) = timeout(START_TIMEOUT, exchange(&sender, &Call::Ping)).await??;
             let api_server_host: Option<String> = reply?;
-            Ok::<_, Failure>(Arc::new(Self {
+            Ok::<_, Cause>(Arc::new(Self {
                 api_server: api_server_host.and_then(|api_server_host| api_server_host.parse().ok()),
                 lost_reason: OnceLock::new(),
                 round_trips: Mutex::default(),

@@ -5,12 +5,11 @@
 
 use std::time::Duration;
 
+use tally_base::Cause;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
-
-use super::protocol::Failure;
 
 /// The environment variable with the id of the agent's pod.
 pub const POD_VARIABLE: &str = "TALLY_AGENT_POD";
@@ -25,7 +24,7 @@ fn socket_name() -> Option<String> {
 
 /// Runs in the holder, and returns when the agent has exited. On SIGTERM it only tells the agent to stop: if the holder
 /// exited first, the agent would be killed before it has ended its faults.
-pub(super) async fn hold() -> Result<(), Failure> {
+pub(super) async fn hold() -> Result<(), Cause> {
     let listener =
         UnixListener::bind(socket_name().ok_or("`tally serve node-agent` is started by Tally itself")?)?;
     let (mut agent, _) = timeout(START_TIMEOUT, listener.accept()).await??;

@@ -6,13 +6,14 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::command::{docker, output, output_with_input};
+use crate::error::EngineError;
 
 /// Returns the name of the image. Docker keeps it for the next run of the same executable.
 ///
 /// # Errors
 /// If the image cannot be packed, or Docker cannot import it.
-pub fn build_image() -> Result<String, String> {
-    build().map_err(|error| format!("the image of the node agent cannot be built: {error}"))
+pub fn build_image() -> Result<String, EngineError> {
+    build().map_err(EngineError::Image)
 }
 
 fn build() -> io::Result<String> {

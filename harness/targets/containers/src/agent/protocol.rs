@@ -1,7 +1,6 @@
 //! The protocol between Tally and a node agent. Each call is one HTTP/2 stream, with JSON in a header of its request and of its
 //! response. After a `Dial`, the two bodies carry the bytes of the TCP connection.
 
-use std::error::Error;
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -10,6 +9,7 @@ use bytes::Bytes;
 use h2::{Reason, RecvStream, SendStream};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tally_base::Cause;
 use tally_network::TapSpec;
 use tally_proxy::HttpFault;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -25,8 +25,6 @@ pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const STREAM_WINDOW: u32 = 256 << 10;
 /// The window of all streams together. It is large so that connections to a paused node do not starve the others.
 pub(super) const CONNECTION_WINDOW: u32 = 1 << 30;
-
-pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Call {
@@ -77,7 +75,7 @@ pub(crate) enum Call {
 }
 
 /// Parses the JSON of a call or reply from its [`HEADER`].
-pub(super) fn decode<T: DeserializeOwned>(headers: &http::HeaderMap) -> Result<T, Failure> {
+pub(super) fn decode<T: DeserializeOwned>(headers: &http::HeaderMap) -> Result<T, Cause> {
     Ok(serde_json::from_slice(
         headers
             .get(HEADER)
@@ -110,7 +108,7 @@ impl Tunnel {
                 }
                 sender.send_data(Bytes::copy_from_slice(&buffer[..length]), is_end)?;
                 if is_end {
-                    return Ok::<_, Failure>(());
+                    return Ok::<_, Cause>(());
                 }
             }
         };

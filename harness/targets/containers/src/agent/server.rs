@@ -13,6 +13,7 @@ use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use serde_json::{Value, json};
+use tally_base::Cause;
 use tally_core::{HoldKind, Holds};
 use tally_network::Tap;
 use tally_proxy::InjectedHttp;
@@ -25,9 +26,7 @@ use tokio::time::{sleep, timeout};
 use super::holder;
 use super::interceptor::{Interceptor, InterceptorSpec};
 use super::processes::{Container, Networks};
-use super::protocol::{
-    CONNECTION_WINDOW, Call, Failure, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode,
-};
+use super::protocol::{CONNECTION_WINDOW, Call, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode};
 use crate::lock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -67,23 +66,22 @@ struct Server {
 ///
 /// # Errors
 /// If its standard streams are not pipes from Tally.
-pub fn serve() -> Result<(), String> {
+pub fn serve() -> Result<(), Cause> {
     tally_clients::reserve_files(MAX_CONNECTIONS);
     let server = Arc::<Server>::default();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()
-        .map_err(|error| error.to_string())?;
+        .build()?;
     let served = runtime.block_on(accept(&server));
     // This waits for the calls under way, which may yet begin a fault.
     drop(runtime);
     for fault in std::mem::take(&mut *lock(&server.faults)).into_values() {
         let _nobody_listens = fault.end(Vec::new());
     }
-    served.map_err(|error| error.to_string())
+    served
 }
 
-async fn accept(server: &Arc<Server>) -> Result<(), Failure> {
+async fn accept(server: &Arc<Server>) -> Result<(), Cause> {
     let Ok(input) = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?) else {
         // Without a pipe from Tally, this is the first process of the agent's pod, which only keeps the pod alive.
         return holder::hold().await;
@@ -117,7 +115,7 @@ impl Server {
         self: Arc<Self>,
         request: http::Request<RecvStream>,
         mut respond: SendResponse<Bytes>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), Cause> {
         let mut socket = None;
         let reply = match decode(request.headers()) {
             Ok(Call::Dial { sandbox, to }) => {
@@ -171,7 +169,7 @@ impl Server {
         self: Arc<Self>,
         sandbox: Option<String>,
         to: SocketAddr,
-    ) -> Result<Option<TcpStream>, Failure> {
+    ) -> Result<Option<TcpStream>, Cause> {
         let Some(socket) = spawn_blocking(move || self.socket(sandbox.as_deref(), to.ip())).await?? else {
             return Ok(None);
         };
@@ -183,7 +181,7 @@ impl Server {
             .and_then(Result::ok))
     }
 
-    fn carry_out(self: Arc<Self>, call: Call) -> Result<Value, Failure> {
+    fn carry_out(self: Arc<Self>, call: Call) -> Result<Value, Cause> {
         Ok(match call {
             // A `Dial` never gets here, because `respond` handles it.
             Call::Ping | Call::Dial { .. } => json!(std::env::var("KUBERNETES_SERVICE_HOST").ok()),

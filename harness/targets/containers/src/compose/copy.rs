@@ -12,6 +12,7 @@ use tally_trial::TrialError;
 use super::storage::Storage;
 use crate::command::{docker, last_lines, output, output_with_input};
 use crate::docker::{Docker, PROJECT_LABEL};
+use crate::error::EngineError;
 use crate::owner::{OWNER, OWNER_LABEL};
 
 /// The largest copy, so that a mounted archive does not fill Docker's disk.
@@ -59,7 +60,7 @@ pub(super) fn all(
         ]),
         EMPTY_ARCHIVE.to_vec(),
     )
-    .map_err(TrialError::Environment)?;
+    .map_err(TrialError::environment)?;
 
     let copies = in_parallel(originals.iter().enumerate(), |(index, original)| {
         cx.status(&format!("copying {original}"));
@@ -80,7 +81,7 @@ struct Copier<'a> {
 }
 
 impl Copier<'_> {
-    fn copy(&self, original: &Storage, volume: String) -> Result<Copied, String> {
+    fn copy(&self, original: &Storage, volume: String) -> Result<Copied, EngineError> {
         let name = original.to_string();
         // The original is mounted at `/data`, and arrives at `/copy/data`. For a volume, that is the root of the new
         // volume. A path may be a single file, so it becomes the entry `data` inside the new volume.
@@ -98,7 +99,7 @@ impl Copier<'_> {
         match self.create_container(&format!("type={kind},\"source={source}\",target=/data,readonly")) {
             Ok(from) => {
                 let to = self.create_container(&format!("type=volume,source={volume},target={target}"))?;
-                self.transfer(&from, &to).map_err(|error| error.to_string())?;
+                self.transfer(&from, &to)?;
                 output(&mut docker(&["rm", &from, &to]))?;
             }
             // There is nothing to copy. Docker creates the directory in the new volume when a service mounts it.
@@ -114,7 +115,7 @@ impl Copier<'_> {
     }
 
     /// Creates a container with this mount, and returns its id.
-    fn create_container(&self, mount: &str) -> Result<String, String> {
+    fn create_container(&self, mount: &str) -> Result<String, EngineError> {
         // Docker requires a command, but the container never starts, so the final `none` is a placeholder.
         let mut create = docker(&["create", "--network=none"]);
         create
@@ -168,7 +169,7 @@ pub(super) fn pump(mut from: impl Read, mut to: impl Write, limit: u64, cx: &dyn
     Err(io::Error::other(format!("it is larger than {} GiB", limit >> 30)))
 }
 
-fn mountpoint(volume: &str) -> Result<PathBuf, String> {
+fn mountpoint(volume: &str) -> Result<PathBuf, EngineError> {
     let printed = output(&mut docker(&[
         "volume",
         "inspect",

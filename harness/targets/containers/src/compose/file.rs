@@ -109,14 +109,16 @@ impl ComposeFile {
         }
         let mut command =
             compose(path).map_err(|why| (why, "see docs.docker.com/compose/install".to_owned()))?;
-        let resolved = run_with_timeout(command.args(["config", "--format", "json"])).and_then(|printed| {
-            if !printed.status.success() {
-                return Err(rejection::describe(&printed.stderr, &directory_of(path)));
-            }
-            // Compose doubles each `$`, so that it can read its output again.
-            let text = String::from_utf8_lossy(&printed.stdout).replace("$$", "$");
-            serde_json::from_str(&text).map_err(|error| error.to_string())
-        });
+        let resolved = run_with_timeout(command.args(["config", "--format", "json"]))
+            .map_err(|error| error.to_string())
+            .and_then(|printed| {
+                if !printed.status.success() {
+                    return Err(rejection::describe(&printed.stderr, &directory_of(path)));
+                }
+                // Compose doubles each `$`, so that it can read its output again.
+                let text = String::from_utf8_lossy(&printed.stdout).replace("$$", "$");
+                serde_json::from_str(&text).map_err(|error| error.to_string())
+            });
         resolved.map(Self).map_err(|why| {
             (
                 format!("Compose cannot read {}: {why}", path.display()),

@@ -15,6 +15,7 @@ use super::survey::Survey;
 use crate::command::{docker, inspect, output};
 use crate::container::{is_running, name_of};
 use crate::docker::PROJECT_LABEL;
+use crate::error::EngineError;
 use crate::json::{entries, items, text};
 use crate::owner::OWNER_LABEL;
 
@@ -22,7 +23,7 @@ const STOP_CONTAINER_HELP: &str =
     "stop it first, which keeps its data, or test the running stack itself with `project` in [target]";
 
 /// All containers as Docker describes them, except the stopped ones that dead trials have left.
-pub(super) fn existing_containers() -> Result<Vec<Value>, String> {
+pub(super) fn existing_containers() -> Result<Vec<Value>, EngineError> {
     let ids = output(&mut docker(&["ps", "--all", "--quiet"]))?;
     let mut containers = inspect("container", ids.lines())?;
     containers
@@ -59,13 +60,13 @@ impl Neighbours {
             }
         }
 
-        let written = written_storage(survey).map_err(TrialError::Environment)?;
+        let written = written_storage(survey).map_err(TrialError::environment)?;
         if written.is_empty() && survey.copied.is_empty() {
             return Ok(notices);
         }
         for other in &self.0 {
             let name = name_of(other);
-            for (mounted, is_writer) in storage_of(other).map_err(TrialError::Environment)? {
+            for (mounted, is_writer) in storage_of(other).map_err(TrialError::environment)? {
                 // A mount that encloses the trial's storage conflicts only if it is writable: a monitor may read all of `/`.
                 if let Some(trial_storage) = written.iter().find(|trial_storage| {
                     trial_storage.contains(&mounted) || (is_writer && mounted.contains(trial_storage))
@@ -197,7 +198,7 @@ pub(super) fn mentions(file: &ComposeFile, host: &str) -> bool {
 }
 
 /// The user's storage that the trial can write to, including what backs each volume.
-fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
+fn written_storage(survey: &Survey) -> Result<Vec<Storage>, EngineError> {
     let mut written = Vec::new();
     for storage in &survey.written {
         match storage {
@@ -212,7 +213,7 @@ fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
 }
 
 /// What a container has mounted, including what backs each volume, and whether it can write to it.
-fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
+fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, EngineError> {
     let mut mounted = Vec::new();
     for mount in items(&container["Mounts"]) {
         let names = match text(&mount["Type"]) {
@@ -226,7 +227,7 @@ fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
 }
 
 /// A volume, and the host path or remote storage that backs it, if any.
-fn volume_and_backing(name: &str) -> Result<Vec<Storage>, String> {
+fn volume_and_backing(name: &str) -> Result<Vec<Storage>, EngineError> {
     let mut names = vec![Storage::Volume(name.to_owned())];
     for volume in inspect("volume", [name])? {
         names.extend(Storage::of_options(name, &volume["Options"]));

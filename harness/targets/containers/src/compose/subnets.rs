@@ -13,6 +13,7 @@ use tally_trial::TrialError;
 use super::file::ComposeFile;
 use crate::command::{docker, inspect, output};
 use crate::docker::PROJECT_LABEL;
+use crate::error::EngineError;
 use crate::json::{entries, items, text};
 use crate::secrets::{content_of, small_file};
 
@@ -75,7 +76,7 @@ impl Subnet {
 }
 
 /// Docker's networks, if the file has a subnet that could be one of theirs.
-pub(super) fn existing_networks(file: &ComposeFile) -> Result<Vec<Value>, String> {
+pub(super) fn existing_networks(file: &ComposeFile) -> Result<Vec<Value>, EngineError> {
     if file
         .entries_of("networks")
         .all(|(_, network)| network["ipam"]["config"].is_null())

@@ -10,7 +10,8 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 
-use crate::command::{last_lines, read_from_start};
+use crate::command::{failure, read_from_start};
+use crate::error::EngineError;
 use crate::lock;
 
 /// What ends a fault on a container.
@@ -62,7 +63,7 @@ impl Guard {
     }
 
     /// Sets what is done to a container at the end.
-    pub(super) fn set_undo(&self, container: &str, undo: Option<Undo>) -> Result<(), String> {
+    pub(super) fn set_undo(&self, container: &str, undo: Option<Undo>) -> Result<(), EngineError> {
         let mut pending_undos = lock(&self.pending_undos);
         match undo {
             Some(undo) => pending_undos.insert(container.to_owned(), undo),
@@ -74,18 +75,16 @@ impl Guard {
             Undo::Unpause => format!("unpause:{id}"),
         });
         self.send_line(&words.collect::<Vec<_>>().join(" "))
-            .map_err(|error| format!("the process that would undo it is gone: {error}"))
+            .map_err(EngineError::GuardGone)
     }
 
     /// Makes the guard clean up now, and waits for it.
-    pub(super) fn finish(&self) -> Result<(), String> {
+    pub(super) fn finish(&self) -> Result<(), EngineError> {
         // `done` tells the script that Tally was not killed, so it skips its pause. `wait` then closes its input.
         match self.send_line("done").and_then(|()| lock(&self.child).wait()) {
             Ok(status) if status.success() => Ok(()),
-            Ok(_) => Err(last_lines(
-                &read_from_start(&self.stderr_file).unwrap_or_default(),
-            )),
-            Err(error) => Err(error.to_string()),
+            Ok(_) => Err(failure(&read_from_start(&self.stderr_file).unwrap_or_default())),
+            Err(error) => Err(error.into()),
         }
     }
 }

@@ -5,13 +5,14 @@
 use std::path::Path;
 
 use crate::command::{docker, inspect, output, run_with_timeout};
+use crate::error::EngineError;
 use crate::json::text;
 
 /// The most files and directories that are searched. Each takes a call of `docker cp`.
 const MAX_ROOTS: usize = 100;
 
 /// A file or directory in the layer of `container` that has one of `texts`, in its content or its names.
-pub(super) fn find(container: &str, texts: &[String]) -> Result<Option<String>, String> {
+pub(super) fn find(container: &str, texts: &[String]) -> Result<Option<String>, EngineError> {
     let inspected = inspect("container", [container])?;
     let mounts = inspected.iter().filter_map(|found| found["Mounts"].as_array());
     let mounts: Vec<&str> = mounts

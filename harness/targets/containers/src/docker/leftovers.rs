@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::PROJECT_LABEL;
 use super::guard::Guard;
 use crate::command::{docker, inspect, output, run};
+use crate::error::EngineError;
 use crate::json::{items, text};
 use crate::owner::{Liveness, OWNER_LABEL, liveness};
 
@@ -27,10 +28,8 @@ impl Leftover {
     ///
     /// # Errors
     /// If some are left.
-    pub fn remove(&self) -> Result<(), String> {
-        Guard::start(Some(&self.project))
-            .map_err(|error| error.to_string())?
-            .finish()
+    pub fn remove(&self) -> Result<(), EngineError> {
+        Guard::start(Some(&self.project))?.finish()
     }
 }
 
@@ -52,7 +51,7 @@ fn is_trial_project(name: &str) -> bool {
 ///
 /// # Errors
 /// If Docker stops answering.
-pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
+pub fn find_leftovers() -> Result<Vec<Leftover>, EngineError> {
     let begun = Instant::now();
     let answer = run(&mut docker(&["version"]), &|| begun.elapsed() > ANSWER_TIMEOUT);
     if !answer.is_ok_and(|answer| answer.status.success()) {

@@ -18,6 +18,7 @@ use super::guard::Guard;
 use super::restart_policy::{AfterExit, RestartPolicy};
 use crate::command::{docker, inspect, last_lines, output};
 use crate::engine::{Exit, Instance, State};
+use crate::error::EngineError;
 use crate::lock;
 
 pub(crate) const PROJECT_LABEL: &str = "com.docker.compose.project";
@@ -77,7 +78,7 @@ impl Watch {
         }
     }
 
-    pub(super) fn start(selection: Selection, guard: &Guard) -> Result<Arc<Self>, String> {
+    pub(super) fn start(selection: Selection, guard: &Guard) -> Result<Arc<Self>, EngineError> {
         // The events of networks have no labels, so Docker cannot select them by project.
         let mut events = docker(&["events", "--since=1m", "--format={{json .Actor}}"]);
         events.args(EVENTS.map(|event| format!("--filter=event={event}")));
@@ -85,11 +86,8 @@ impl Watch {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
-        let mut events = guard
-            .adopt(&mut events)
-            .spawn()
-            .map_err(|error| error.to_string())?;
-        let stream = events.stdout.take().ok_or("`docker events` has no output")?;
+        let mut events = guard.adopt(&mut events).spawn()?;
+        let stream = events.stdout.take().ok_or(EngineError::NoEvents)?;
 
         let watch = Arc::new(Self::new(selection));
         let shared = Arc::clone(&watch);
@@ -102,7 +100,7 @@ impl Watch {
     }
 
     /// Calls `refresh` after each batch of events that concerns the target, until the events end or it keeps failing.
-    fn follow(&self, events: impl Read, refresh: &dyn Fn() -> Result<(), String>) {
+    fn follow(&self, events: impl Read, refresh: &dyn Fn() -> Result<(), EngineError>) {
         let mut events = BufReader::with_capacity(1 << 16, events);
         let mut line = String::new();
         let mut is_outdated = false;
@@ -216,10 +214,10 @@ impl Watch {
         }
     }
 
-    pub(crate) fn refresh(self: &Arc<Self>) -> Result<(), String> {
+    pub(crate) fn refresh(self: &Arc<Self>) -> Result<(), EngineError> {
         let _refresh_guard = lock(&self.refreshing);
         if self.has_ended() {
-            return Err("the connection to Docker broke".to_owned());
+            return Err(EngineError::Disconnected);
         }
 
         let mut found: Vec<_> = match &self.selection {
@@ -412,20 +410,20 @@ mod tests {
         watch
     }
 
-    fn refreshes(events: impl Read, result: Result<(), String>) -> usize {
+    fn refreshes(events: impl Read, result: fn() -> Result<(), EngineError>) -> usize {
         let count = Cell::new(0);
         watch().follow(events, &|| {
             count.set(count.get() + 1);
-            result.clone()
+            result()
         });
         count.get()
     }
 
     #[test]
     fn leaving_a_network_is_noticed_for_the_target_only() {
-        assert_eq!(refreshes(DISCONNECT, Ok(())), 1);
+        assert_eq!(refreshes(DISCONNECT, || Ok(())), 1);
         assert_eq!(
-            refreshes(&br#"{"Attributes":{"container":"other"}}"#[..], Ok(())),
+            refreshes(&br#"{"Attributes":{"container":"other"}}"#[..], || Ok(())),
             0
         );
     }
@@ -433,7 +431,7 @@ mod tests {
     #[test]
     fn an_inspection_that_keeps_failing_ends_the_watch() {
         assert_eq!(
-            refreshes(DISCONNECT.chain(DISCONNECT), Err(String::new())),
+            refreshes(DISCONNECT.chain(DISCONNECT), || Err(EngineError::Disconnected)),
             MAX_FAILED_INSPECTIONS
         );
     }

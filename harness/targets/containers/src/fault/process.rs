@@ -240,12 +240,17 @@ impl<'a> ContainerFault<'a> {
                     fleet
                         .engine
                         .delete(&victim.before, self.disruption == Disruption::Evict)
+                        .map_err(|error| error.to_string())
                 })?;
                 self.subject.save_log(victim.node);
             }
             Disruption::Pause => {
                 victim.is_held_down = true;
-                if fleet.engine.pause(&victim.before)? {
+                if fleet
+                    .engine
+                    .pause(&victim.before)
+                    .map_err(|error| error.to_string())?
+                {
                     return Ok(Some("has the status `paused` in Docker".to_owned()));
                 }
                 let call = Call::Pause {
@@ -263,7 +268,10 @@ impl<'a> ContainerFault<'a> {
     /// Sends `signal` through the engine, which then holds the victim down, or else through the node agent.
     fn signal(&self, victim: &mut ActiveVictim, signal: &str) -> Result<(), String> {
         let fleet = self.subject.fleet();
-        victim.is_held_down = fleet.engine.signal(&victim.before, signal)?;
+        victim.is_held_down = fleet
+            .engine
+            .signal(&victim.before, signal)
+            .map_err(|error| error.to_string())?;
         if victim.is_held_down {
             return Ok(());
         }
@@ -342,7 +350,10 @@ impl<'a> ContainerFault<'a> {
             if self.disruption == Disruption::Pause {
                 self.resume(victim)?;
             } else {
-                fleet.engine.start(&victim.before)?;
+                fleet
+                    .engine
+                    .start(&victim.before)
+                    .map_err(|error| error.to_string())?;
             }
         }
         fleet
@@ -354,7 +365,11 @@ impl<'a> ContainerFault<'a> {
     fn resume(&self, victim: &mut ActiveVictim) -> Result<(), String> {
         let fleet = self.subject.fleet();
         victim.was_woken = fleet.engine.is_woken(&victim.before);
-        if fleet.engine.resume(&victim.before)? {
+        if fleet
+            .engine
+            .resume(&victim.before)
+            .map_err(|error| error.to_string())?
+        {
             return Ok(());
         }
         let end = Call::End(victim.pause_id);

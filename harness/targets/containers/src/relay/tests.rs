@@ -23,12 +23,12 @@ impl Engine for Arc<Mutex<Reported>> {
         lock(self).lost.clone()
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self) -> Result<(), crate::EngineError> {
         Ok(())
     }
 
-    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, String> {
-        Err("no image".to_owned())
+    fn agent(&self, _: &str, _: &dyn Fn() -> bool) -> Result<Command, crate::EngineError> {
+        Err(crate::EngineError::other("no image"))
     }
 
     fn exec(&self, _: &Instance) -> Command {
@@ -43,7 +43,7 @@ impl Engine for Arc<Mutex<Reported>> {
         Vec::new()
     }
 
-    fn finish(&self) -> Result<(), String> {
+    fn finish(&self) -> Result<(), crate::EngineError> {
         Ok(())
     }
 }

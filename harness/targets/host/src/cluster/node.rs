@@ -179,7 +179,7 @@ pub(crate) fn run(
     timeout: Duration,
     is_cancelled: &dyn Fn() -> bool,
 ) -> Result<CommandOutput, String> {
-    let exited = run_once(program, timeout, is_cancelled)?;
+    let exited = run_once(program, timeout, is_cancelled).map_err(|error| error.to_string())?;
     Ok(match &exited.failure {
         Some(how) => CommandOutput::Failure(format!("the command ended with {how}{}", exited.last_lines())),
         None => CommandOutput::Success(exited.stdout),

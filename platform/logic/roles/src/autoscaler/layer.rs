@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use tally_model::{ByLayer, Depth, HoldReason, Instant, Layer, Observation, Precondition, QueueName, Step};
-use tally_scaling::{Decision, Decisions, Interval, PolicySet, Reading, Rules, Signal};
+use tally_scaling::{Decision, Decisions, Interval, PolicySet, Reading, Rules, Signal, SignalError};
 
 use super::starts::StartupTimes;
 use super::{Command, MIN_POLL_INTERVAL, ScaleTarget, scale_key};
@@ -50,7 +50,7 @@ pub(super) struct LayerScaler {
     starting_sets: u32,
     startup_times: StartupTimes,
     /// The layer's load from the reports since the last signal, or why the newest report was unusable.
-    load_since_signal: Option<Result<Interval, String>>,
+    load_since_signal: Option<Result<Interval, SignalError>>,
     /// The number of sets in the newest decision; none before the first.
     wanted_sets: Option<u32>,
     /// The policy's explanation of `wanted_sets`.
@@ -131,7 +131,7 @@ impl LayerScaler {
     }
 
     /// Keeps the report for the next signal; several reports add up.
-    pub(super) fn on_load_report(&mut self, intervals: &Result<ByLayer<Interval>, String>) {
+    pub(super) fn on_load_report(&mut self, intervals: &Result<ByLayer<Interval>, SignalError>) {
         let interval = match intervals {
             Ok(intervals) => Ok(intervals[self.layer]),
             Err(error) => Err(error.clone()),

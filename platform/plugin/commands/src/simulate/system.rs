@@ -40,7 +40,7 @@ impl Simulated<'_> {
             }
             _ => None,
         };
-        let functions = Functions::of(trial.experiment, self.modules).map_err(TrialError::Refused)?;
+        let functions = Functions::of(trial.experiment, self.modules)?;
         let oracle = functions.oracle(trial)?;
         let writer = trial.create_record()?;
         if oracle.has_calls() {

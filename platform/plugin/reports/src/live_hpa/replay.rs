@@ -43,7 +43,7 @@ fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<L
     if object.has_spec_changed {
         return Err("its spec was changed while it was recorded".to_owned());
     }
-    let external = ExternalObject::read(object.spec, compat)?;
+    let external = ExternalObject::read(object.spec, compat).map_err(|error| error.to_string())?;
     let recorded = recording.reconciles(object, &external.metric, &external.target);
     let start = recorded.first().map_or(0, |recorded| recorded.at);
     let reconciles: Vec<Reconcile> = recorded

@@ -8,6 +8,7 @@ use tally_platform_cluster::{Sets, WORKERS_NAMESPACE};
 
 use super::annotations::{OVERLAY_ANNOTATION, annotate, annotation};
 use super::availability::{await_nodes, is_overlay_wanted, make_way};
+use super::error::DeployError;
 use super::objects::{platform_namespaces, release_metrics_api, require_free_metrics_api};
 use super::{ClusterTarget, DEFAULT_OVERLAY, Deploy, TALLY_SELECTOR, kubectl};
 use tally_core::Context;
@@ -56,7 +57,7 @@ impl Arm {
     }
 
     /// Whether it runs with that overlay.
-    pub(super) fn is_highly_available(self, target: &ClusterTarget) -> Result<bool, String> {
+    pub(super) fn is_highly_available(self, target: &ClusterTarget) -> Result<bool, DeployError> {
         if self.chooses_availability() {
             return Ok(self == Self::HighlyAvailable);
         }
@@ -67,7 +68,7 @@ impl Arm {
     ///
     /// # Errors
     /// If the cluster lacks the metrics API that the arm reads, or already has the one that it serves.
-    pub fn prepare(self, target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+    pub fn prepare(self, target: &ClusterTarget, cx: &dyn Context) -> Result<(), DeployError> {
         self.overlay(self.is_highly_available(target)?)?;
         match self {
             Self::Own | Self::Kubelet | Self::DefaultManifests | Self::HighlyAvailable => Ok(()),
@@ -78,7 +79,7 @@ impl Arm {
 
     /// Unregisters the metrics adapter of `hpa-queue`. Left registered without a pod, it would block the deletion of
     /// every namespace of the cluster.
-    pub(crate) fn release_metrics_adapter(self, target: &ClusterTarget) -> Result<(), String> {
+    pub(crate) fn release_metrics_adapter(self, target: &ClusterTarget) -> Result<(), DeployError> {
         if self != Self::HpaQueue {
             return Ok(());
         }
@@ -87,12 +88,12 @@ impl Arm {
         release_metrics_api(&target.context)
     }
 
-    fn overlay(self, is_highly_available: bool) -> Result<&'static str, &'static str> {
+    fn overlay(self, is_highly_available: bool) -> Result<&'static str, DeployError> {
         Ok(match self {
             Self::Own if is_highly_available => HIGHLY_AVAILABLE_OVERLAY,
             Self::HighlyAvailable => HIGHLY_AVAILABLE_OVERLAY,
             Self::Own | Self::DefaultManifests => DEFAULT_OVERLAY,
-            _ if is_highly_available => return Err(NO_HIGHLY_AVAILABLE_ARM),
+            _ if is_highly_available => return Err(DeployError::NoHighlyAvailableArm),
             // `kubelet` needs only the Deployments of this overlay.
             Self::HpaCpu | Self::HpaCpuSized | Self::Kubelet => "scaling-hpa-cpu",
             Self::HpaQueue => "scaling-hpa-queue",
@@ -131,37 +132,40 @@ fn busy_millicores(platform: &PlatformConfig) -> Option<u32> {
     percents.max().map(|percent| percent * 10)
 }
 
-fn provide_resource_metrics(target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+fn provide_resource_metrics(target: &ClusterTarget, cx: &dyn Context) -> Result<(), DeployError> {
     let context = &target.context;
     let get = ["get", "apiservices", "--output=jsonpath={.items[*].spec.group}"];
     let groups = kubectl(context).args(get).run_quietly()?;
     if groups.split_whitespace().any(|group| group == "metrics.k8s.io") {
         return Ok(());
     }
-    let problem = format!(
-        "the arm `hpa-cpu` reads metrics.k8s.io, which {context} does not serve; \
-         install metrics-server (on kind, with --kubelet-insecure-tls)"
-    );
+    let missing = |source| DeployError::NoResourceMetrics {
+        context: context.clone(),
+        source,
+    };
     let Some(name) = &target.kind_cluster else {
-        return Err(problem);
+        return Err(missing(None));
     };
     let script = Deploy::locate(target.bundle)?.script("kind/cluster.sh");
     let installed = script.args(["metrics", "--name", name]).run(cx);
     installed
         .map(drop)
-        .map_err(|reason| format!("{problem}\n{reason}"))
+        .map_err(|reason| missing(Some(Box::new(reason))))
 }
 
 const HIGHLY_AVAILABLE_OVERLAY: &str = "highly-available";
-const NO_HIGHLY_AVAILABLE_ARM: &str = "the arms `hpa-cpu`, `hpa-queue` and `kubelet` have no highly available overlay; \
-    run them without TALLY_HIGHLY_AVAILABLE, on a cluster that does not have that overlay";
 
 impl Deploy {
     /// Creates the objects of an arm unless they exist, and removes those of the previous arm.
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    pub fn set_up_arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
+    pub(super) fn set_up_arm(
+        &self,
+        target: &ClusterTarget,
+        arm: Arm,
+        cx: &dyn Context,
+    ) -> Result<(), DeployError> {
         let is_highly_available = arm.is_highly_available(target)?;
         let overlay = arm.overlay(is_highly_available)?;
         if arm.chooses_availability() {

@@ -6,6 +6,7 @@
 use tally_core::Context;
 
 use super::annotations::{PROGRAM_ANNOTATION, annotation};
+use super::error::DeployError;
 use super::objects::remove;
 use super::ownership::{DISPOSABLE_ANNOTATION, is_disposable};
 use super::script::Script;
@@ -20,22 +21,25 @@ pub(super) const VARIABLE: &str = "TALLY_HIGHLY_AVAILABLE";
 const HIGHLY_AVAILABLE_ANNOTATION: &str = "tally.dev/highly-available";
 
 /// Whether to use the highly available overlay: as the user says, or else if the cluster has it.
-pub(super) fn is_overlay_wanted(target: &ClusterTarget) -> Result<bool, String> {
+pub(super) fn is_overlay_wanted(target: &ClusterTarget) -> Result<bool, DeployError> {
     match std::env::var(VARIABLE).unwrap_or_default().as_str() {
         "on" => Ok(true),
         "off" => Ok(false),
         "" => has_overlay(target),
-        other => Err(format!("{VARIABLE} is `{other}`: write on or off")),
+        other => Err(DeployError::Switch {
+            variable: VARIABLE,
+            value: other.to_owned(),
+        }),
     }
 }
 
 /// Whether the cluster has the highly available overlay now.
-pub(super) fn has_overlay(target: &ClusterTarget) -> Result<bool, String> {
+pub(super) fn has_overlay(target: &ClusterTarget) -> Result<bool, DeployError> {
     Ok(annotation(target, HIGHLY_AVAILABLE_ANNOTATION)? == "on")
 }
 
 /// The names of the nodes of the kind cluster `name`, one on each line.
-fn kind_nodes(name: &str) -> Result<String, String> {
+fn kind_nodes(name: &str) -> Result<String, DeployError> {
     Script::new("kind".into())
         .args(["get", "nodes", "--name", name])
         .run_quietly()
@@ -59,7 +63,7 @@ pub fn kind_workers(name: &str) -> Option<usize> {
 }
 
 /// Waits until every node is ready, including one that an earlier trial killed.
-pub(super) fn await_nodes(target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+pub(super) fn await_nodes(target: &ClusterTarget, cx: &dyn Context) -> Result<(), DeployError> {
     let wait = [
         "wait",
         "--for=condition=Ready",
@@ -74,7 +78,7 @@ pub(super) fn await_nodes(target: &ClusterTarget, cx: &dyn Context) -> Result<()
 ///
 /// # Errors
 /// If the cluster cannot be reached, or something is left.
-pub fn remove_with_data(target: &ClusterTarget, cx: &dyn Context) -> Result<(), String> {
+pub fn remove_with_data(target: &ClusterTarget, cx: &dyn Context) -> Result<(), DeployError> {
     remove(&target.context, cx)?;
     let Some(name) = &target.kind_cluster else {
         return Ok(());
@@ -89,7 +93,7 @@ pub(super) fn make_way(
     target: &ClusterTarget,
     is_highly_available: bool,
     cx: &dyn Context,
-) -> Result<Vec<(&'static str, String)>, String> {
+) -> Result<Vec<(&'static str, String)>, DeployError> {
     if !is_disposable(target)? {
         return Ok(Vec::new());
     }

@@ -4,11 +4,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use tally_platform_cluster::{NODE_PORT, SYSTEM_NAMESPACE};
 
+use super::error::DeployError;
 use super::script::Script;
 use super::{ClusterTarget, kubectl};
 
 /// The address that the user gave, or that kind publishes. None means that the gateway's node port is to be used.
-pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, String> {
+pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, DeployError> {
     if target.gateway.is_some() {
         return Ok(target.gateway);
     }
@@ -24,9 +25,7 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
     if ports.split_whitespace().any(|port| port.parse() == Ok(NODE_PORT)) {
         return Ok(None);
     }
-    Err(format!(
-        "the gateway is not on port {NODE_PORT} of the nodes; give its address with --gateway"
-    ))
+    Err(DeployError::GatewayPort)
 }
 
 /// Where Docker publishes the gateway's node port; none if the user made the cluster without that mapping.

@@ -3,6 +3,7 @@
 use tally_core::Context;
 use tally_platform_cluster::SYSTEM_NAMESPACE;
 
+use super::error::DeployError;
 use super::{TALLY_SELECTOR, kubectl};
 
 /// A label of the platform's namespaces. [`TALLY_SELECTOR`] alone also matches another application that is called tally.
@@ -22,7 +23,7 @@ enum MetricsApi {
 }
 
 /// Decides by the Service, because an adapter that is installed over ours keeps our labels.
-fn metrics_api(context: &str) -> Result<MetricsApi, String> {
+fn metrics_api(context: &str) -> Result<MetricsApi, DeployError> {
     let output = "--output=jsonpath={.spec.service.namespace}/{.spec.service.name}";
     let service = kubectl(context)
         .args(["get", METRICS_API, "--ignore-not-found", output])
@@ -36,18 +37,18 @@ fn metrics_api(context: &str) -> Result<MetricsApi, String> {
 }
 
 /// Fails if another adapter serves external metrics.
-pub(super) fn require_free_metrics_api(context: &str) -> Result<(), String> {
+pub(super) fn require_free_metrics_api(context: &str) -> Result<(), DeployError> {
     match metrics_api(context)? {
         MetricsApi::Absent | MetricsApi::Ours => Ok(()),
-        MetricsApi::Foreign(service) => Err(format!(
-            "the arm `hpa-queue` must serve external.metrics.k8s.io, which {service} serves on {context}; \
-             use `hpa-cpu`, or another cluster"
-        )),
+        MetricsApi::Foreign(service) => Err(DeployError::ForeignMetricsApi {
+            service,
+            context: context.to_owned(),
+        }),
     }
 }
 
 /// Unregisters the platform's adapter. An APIService without a server blocks the deletion of every namespace of the cluster.
-pub(super) fn release_metrics_api(context: &str) -> Result<(), String> {
+pub(super) fn release_metrics_api(context: &str) -> Result<(), DeployError> {
     if metrics_api(context)? == MetricsApi::Ours {
         kubectl(context)
             .args(["delete", METRICS_API, "--ignore-not-found"])
@@ -56,14 +57,14 @@ pub(super) fn release_metrics_api(context: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn list(context: &str, query: &[&str]) -> Result<Vec<String>, String> {
+fn list(context: &str, query: &[&str]) -> Result<Vec<String>, DeployError> {
     let get = kubectl(context).args(["get", "--output=name", "--ignore-not-found"]);
     let names = get.args(query.iter().copied()).run_quietly()?;
     Ok(names.split_whitespace().map(str::to_owned).collect())
 }
 
 /// The platform's namespaces, as `namespace/name`.
-pub(super) fn platform_namespaces(context: &str) -> Result<Vec<String>, String> {
+pub(super) fn platform_namespaces(context: &str) -> Result<Vec<String>, DeployError> {
     let selector = format!("{TALLY_SELECTOR},{NAMESPACE_LABEL}");
     list(context, &["namespaces", "--selector", &selector])
 }
@@ -72,7 +73,7 @@ pub(super) fn platform_namespaces(context: &str) -> Result<Vec<String>, String> 
 ///
 /// # Errors
 /// If the cluster cannot be queried.
-pub fn cluster_scoped_objects(context: &str) -> Result<Vec<String>, String> {
+pub fn cluster_scoped_objects(context: &str) -> Result<Vec<String>, DeployError> {
     let mut objects = platform_namespaces(context)?;
     if metrics_api(context)? == MetricsApi::Ours {
         objects.push(METRICS_API.to_owned());
@@ -92,7 +93,7 @@ pub fn cluster_scoped_objects(context: &str) -> Result<Vec<String>, String> {
 ///
 /// # Errors
 /// What could not be removed.
-pub(super) fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
+pub(super) fn remove(context: &str, cx: &dyn Context) -> Result<(), DeployError> {
     release_metrics_api(context)?;
 
     let objects = cluster_scoped_objects(context)?;

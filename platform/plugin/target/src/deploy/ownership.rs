@@ -10,6 +10,7 @@ use tally_model::PlatformConfig;
 use tally_platform_cluster::{CONFIG_MAP, SYSTEM_NAMESPACE, new_name};
 
 use super::annotations::{annotate, annotation};
+use super::error::DeployError;
 use super::objects::{platform_namespaces, release_metrics_api};
 use super::{ClusterTarget, kubectl};
 
@@ -21,7 +22,7 @@ pub(super) const DISPOSABLE_ANNOTATION: &str = "tally.dev/disposable";
 ///
 /// # Errors
 /// If the cluster cannot be reached.
-pub fn is_disposable(target: &ClusterTarget) -> Result<bool, String> {
+pub fn is_disposable(target: &ClusterTarget) -> Result<bool, DeployError> {
     Ok(
         platform_namespaces(&target.context)?.is_empty()
             || annotation(target, DISPOSABLE_ANNOTATION)? == "on",
@@ -32,27 +33,26 @@ pub fn is_disposable(target: &ClusterTarget) -> Result<bool, String> {
 ///
 /// # Errors
 /// Also if the cluster cannot be reached.
-pub fn require_disposable(target: &ClusterTarget) -> Result<(), String> {
+pub fn require_disposable(target: &ClusterTarget) -> Result<(), DeployError> {
     if is_disposable(target)? {
         return Ok(());
     }
-    let other_cluster = match target.kind_cluster {
+    let remedy = match target.kind_cluster {
         Some(_) => "name another cluster in TALLY_KIND_CLUSTER",
         None => "use another cluster",
     };
-    Err(format!(
-        "the platform on {} may hold your functions and answers, and a run would delete them; {other_cluster}, or delete \
-         them yourself with `{} --delete-data`",
-        target.context,
-        target.down_command()
-    ))
+    Err(DeployError::NotDisposable {
+        context: target.context.clone(),
+        remedy,
+        down_command: target.down_command(),
+    })
 }
 
 /// The name for the platform of `tally up`: the one under which the user's data is stored, or else a new one.
 ///
 /// # Errors
 /// If the cluster cannot be reached, or if the data was made with other settings than `wanted`.
-pub fn name_for_user(target: &ClusterTarget, wanted: &PlatformConfig) -> Result<String, String> {
+pub fn name_for_user(target: &ClusterTarget, wanted: &PlatformConfig) -> Result<String, DeployError> {
     if is_disposable(target)? {
         return Ok(new_name());
     }
@@ -68,20 +68,19 @@ pub fn name_for_user(target: &ClusterTarget, wanted: &PlatformConfig) -> Result<
         return Ok(new_name());
     }
 
-    let stored: PlatformConfig = serde_json::from_str(&setting("platform\\.json")?).map_err(|error| {
-        format!(
-            "the settings of the platform on {} cannot be read: {error}",
-            target.context
-        )
-    })?;
+    let stored: PlatformConfig =
+        serde_json::from_str(&setting("platform\\.json")?).map_err(|source| DeployError::Settings {
+            context: target.context.clone(),
+            source,
+        })?;
     let (made, wanted) = (MadeWith::of(&stored), MadeWith::of(wanted));
     if made != wanted {
-        return Err(format!(
-            "the platform on {} was made with {made}, and this one has {wanted}; start it with those settings, or delete its \
-             functions and answers with `{} --delete-data`",
-            target.context,
-            target.down_command()
-        ));
+        return Err(DeployError::OtherSettings {
+            context: target.context.clone(),
+            made,
+            wanted,
+            down_command: target.down_command(),
+        });
     }
     Ok(name)
 }
@@ -90,7 +89,7 @@ pub fn name_for_user(target: &ClusterTarget, wanted: &PlatformConfig) -> Result<
 ///
 /// # Errors
 /// If the cluster cannot be reached.
-pub fn claim_for_user(target: &ClusterTarget) -> Result<(), String> {
+pub fn claim_for_user(target: &ClusterTarget) -> Result<(), DeployError> {
     annotate(target, DISPOSABLE_ANNOTATION, "off")
 }
 
@@ -98,10 +97,10 @@ pub fn claim_for_user(target: &ClusterTarget) -> Result<(), String> {
 ///
 /// # Errors
 /// If the cluster cannot be reached, or pods do not end.
-pub fn stop_and_keep_data(target: &ClusterTarget) -> Result<(), String> {
+pub fn stop_and_keep_data(target: &ClusterTarget) -> Result<(), DeployError> {
     release_metrics_api(&target.context)?;
     if platform_namespaces(&target.context)?.is_empty() {
         return Ok(());
     }
-    tally_platform_cluster::stop(&target.context).map_err(|error| error.to_string())
+    Ok(tally_platform_cluster::stop(&target.context)?)
 }

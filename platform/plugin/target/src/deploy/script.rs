@@ -7,6 +7,8 @@ use std::process::{Command, Stdio};
 
 use tally_core::Context;
 
+use super::error::DeployError;
+
 /// How many of a failed program's last output lines go into the error.
 const ERROR_LINES: usize = 12;
 
@@ -43,18 +45,21 @@ impl Script {
     }
 
     /// Runs it, shows its progress, and returns its standard output.
-    pub(super) fn run(self, cx: &dyn Context) -> Result<String, String> {
+    pub(super) fn run(self, cx: &dyn Context) -> Result<String, DeployError> {
         cx.step(&self.command_line());
         self.execute(&mut |line| cx.status(line))
     }
 
     /// Runs it and returns its standard output.
-    pub(super) fn run_quietly(self) -> Result<String, String> {
+    pub(super) fn run_quietly(self) -> Result<String, DeployError> {
         self.execute(&mut |_| {})
     }
 
-    fn execute(self, on_line: &mut dyn FnMut(&str)) -> Result<String, String> {
-        let command_line = self.command_line();
+    fn execute(self, on_line: &mut dyn FnMut(&str)) -> Result<String, DeployError> {
+        let not_run = |source| DeployError::NotRun {
+            command_line: self.command_line(),
+            source,
+        };
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
             .envs(self.variables.iter().copied())
@@ -62,7 +67,7 @@ impl Script {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| format!("{command_line}: {error}"))?;
+            .map_err(not_run)?;
 
         // Read on another thread, because a full pipe would block the program.
         let stdout_reader = child.stdout.take().map(|mut pipe| {
@@ -87,18 +92,18 @@ impl Script {
             }
         }
 
-        let status = child.wait().map_err(|error| format!("{command_line}: {error}"))?;
+        let status = child.wait().map_err(not_run)?;
         let stdout = stdout_reader
             .and_then(|thread| thread.join().ok())
             .unwrap_or_default();
         if status.success() {
             return Ok(stdout);
         }
-        let stderr_tail: Vec<String> = stderr_tail.into();
-        Err(format!(
-            "{command_line} failed ({status}):\n  {}",
-            stderr_tail.join("\n  ")
-        ))
+        Err(DeployError::Failed {
+            command_line: self.command_line(),
+            status,
+            last_lines: stderr_tail.into(),
+        })
     }
 }
 
@@ -106,7 +111,7 @@ impl Script {
 mod tests {
     use super::*;
 
-    fn shell(script: &str) -> Result<String, String> {
+    fn shell(script: &str) -> Result<String, DeployError> {
         Script::new("sh".into()).args(["-c", script]).run_quietly()
     }
 
@@ -114,7 +119,7 @@ mod tests {
     #[test]
     fn error_includes_stderr_and_exit_code() {
         assert_eq!(shell("echo yes; echo no >&2").unwrap(), "yes\n");
-        let error = shell("echo a reason >&2; exit 5").unwrap_err();
+        let error = shell("echo a reason >&2; exit 5").unwrap_err().to_string();
         assert!(error.contains("a reason") && error.contains('5'), "{error}");
         assert!(Script::new("/nonexistent".into()).run_quietly().is_err());
     }

@@ -8,6 +8,7 @@ use tally_platform_cluster::{Options, Platform, new_name, timing_for_pods};
 
 use super::annotations::{OVERLAY_ANNOTATION, PROGRAM_ANNOTATION, annotate, annotation};
 use super::availability::has_overlay;
+use super::error::DeployError;
 use super::ownership::require_disposable;
 use super::{
     Arm, ClusterTarget, Deploy, cluster_scoped_objects, current_exe, find_deploy_directory, gateway,
@@ -30,7 +31,7 @@ pub const INSTALL_WITH_ROLES: &str =
 ///
 /// # Errors
 /// If `$TALLY_DEPLOY_DIR` is wrong.
-pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, String> {
+pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, DeployError> {
     let is_checkout =
         find_deploy_directory()?.is_some_and(|deploy| deploy.join("../harness/cli/Cargo.toml").is_file());
     let is_installed =
@@ -40,11 +41,11 @@ pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, Str
 }
 
 /// Size and modification time of the running binary.
-fn program_stamp() -> Result<String, String> {
+fn program_stamp() -> Result<String, DeployError> {
     let path = current_exe()?;
     let file = path
         .metadata()
-        .map_err(|error| format!("{}: {error}", path.display()))?;
+        .map_err(|error| DeployError::Binary(path, error))?;
     Ok(format!("{}-{}", file.len(), file.mtime()))
 }
 
@@ -52,7 +53,7 @@ fn program_stamp() -> Result<String, String> {
 ///
 /// # Errors
 /// The last output lines of the script that failed.
-pub fn reach(target: &ClusterTarget, arms: &[Arm], cx: &dyn Context) -> Result<(), String> {
+pub fn reach(target: &ClusterTarget, arms: &[Arm], cx: &dyn Context) -> Result<(), DeployError> {
     match &target.kind_cluster {
         Some(name) => Deploy::locate(target.bundle)?.ensure_cluster(name, arms, cx),
         None => Ok(()),
@@ -70,7 +71,7 @@ pub fn install(
     rebuild: bool,
     build: bool,
     cx: &dyn Context,
-) -> Result<(), String> {
+) -> Result<(), DeployError> {
     let deploy = Deploy::locate(target.bundle)?;
     for arm in arms {
         arm.prepare(target, cx)?;
@@ -117,7 +118,7 @@ pub fn start(
     arm: Arm,
     name: Option<String>,
     cx: &dyn Context,
-) -> Result<Platform, String> {
+) -> Result<Platform, DeployError> {
     // `tally up` may have run since the trials began.
     if name.is_none() {
         require_disposable(target)?;
@@ -153,7 +154,7 @@ pub fn start(
         },
     };
     cx.step(&format!("starting the roles on {}", target.context));
-    let platform = Platform::start(&options).map_err(|error| error.to_string())?;
+    let platform = Platform::start(&options)?;
     wait_until_ready(&Cluster(platform.clone()), &options.platform, options.timeout, cx)?;
     platform.await_kubelet();
     if has_standbys {

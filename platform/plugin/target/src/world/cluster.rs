@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_agents::{AgentHosts, attach, wall};
+use tally_base::Cause;
 use tally_config::Experiment;
 use tally_core::{Capabilities, FaultError, FaultSpec};
 use tally_model::{Layer, Observation, Step};
@@ -31,8 +32,8 @@ impl World for Cluster {
         Some(self.0.deploy_token().to_owned())
     }
 
-    fn activate(&self, layers: &[Layer]) -> Result<(), String> {
-        self.0.activate(layers).map_err(|error| error.to_string())
+    fn activate(&self, layers: &[Layer]) -> Result<(), tally_platform_cluster::Error> {
+        self.0.activate(layers)
     }
 
     fn logs(&self) -> String {
@@ -54,11 +55,8 @@ impl World for Cluster {
         self.0.operator().log_gaps()
     }
 
-    fn check_start(&self) -> Result<(), String> {
-        self.0
-            .operator()
-            .require_images()
-            .map_err(|error| error.to_string())
+    fn check_start(&self) -> Result<(), tally_platform_cluster::Error> {
+        self.0.operator().require_images()
     }
 
     fn autoscalers(&self, trial_start: u64) -> Vec<HpaLine> {
@@ -88,14 +86,13 @@ impl World for Cluster {
         Box::new(|| None)
     }
 
-    fn agent_hosts(&self, count: u32, time_limit: Duration) -> Result<AgentHosts, String> {
-        let agents =
-            Agents::start(self.0.operator(), count, time_limit).map_err(|error| error.to_string())?;
+    fn agent_hosts(&self, count: u32, time_limit: Duration) -> Result<AgentHosts, Cause> {
+        let agents = Agents::start(self.0.operator(), count, time_limit)?;
         let attach_command = |pod: &String| attach(self.0.operator().context(), LOAD_NAMESPACE, pod);
         Ok(AgentHosts {
             commands: agents.pods().iter().map(attach_command).collect(),
             addresses: vec![agents.gateway()],
-            remove: Box::new(move || agents.stop().map_err(|error| error.to_string())),
+            remove: Box::new(move || Ok(agents.stop()?)),
         })
     }
 
@@ -120,7 +117,7 @@ impl StartedPlatform for Platform {
         None
     }
 
-    fn stop(self: Box<Self>) -> Result<(), String> {
-        Platform::stop(*self).map_err(|error| error.to_string())
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
+        Ok(Platform::stop(*self)?)
     }
 }

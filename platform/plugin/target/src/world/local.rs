@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use tally_base::Cause;
 use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_local::{Operator, Platform, State};
@@ -123,10 +124,10 @@ impl StartedPlatform for OwnedPlatform {
         }
     }
 
-    fn stop(self: Box<Self>) -> Result<(), String> {
-        let stopped = self.platform.stop().map_err(|error| error.to_string());
+    fn stop(self: Box<Self>) -> Result<(), Cause> {
+        let stopped = self.platform.stop();
         remove_store(&self.data_directory);
-        stopped
+        Ok(stopped?)
     }
 }
 
