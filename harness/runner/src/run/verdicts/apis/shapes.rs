@@ -289,7 +289,7 @@ impl Shape {
         );
         let has_marks = has_marks || matches!((self.title, self.check), (Title::NumberedId, Check::Title));
         let sees_all = !matches!((self.flow, self.check), (Flow::AppendsAndRemoves, Check::Status));
-        let is_cut_short = self.flow == Flow::Counts && self.has_victim;
+        let is_cut_short = matches!(self.flow, Flow::Counts) && self.has_victim;
         has_marks
             && !is_cut_short
             && sees_all
