@@ -6,7 +6,8 @@
 //! Under load, the result is a [`Completion`]: the request took effect (`Ok`), did not (`Fail`), or may have
 //! (`Unknown`). In a read-back, [`found`] gives the result.
 
-pub(crate) mod evidence;
+mod evidence;
+mod read_back;
 pub(crate) mod redirect;
 
 use std::time::Duration;
@@ -20,10 +21,10 @@ use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Val
 
 pub(crate) use self::evidence::describe;
 use self::evidence::failure_cause;
+pub(crate) use self::read_back::{decoded, found, looks_unwritten, operands};
 use self::redirect::Redirect;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
-use crate::read_back::reply_forms;
-use crate::requests::{BoundLoad, BoundLoads, RequestPosition};
+use crate::requests::{BoundLoad, BoundLoads, RequestPosition, reply_forms};
 use crate::{origins, stream, transcript};
 
 #[derive(Debug, Serialize, Deserialize)]

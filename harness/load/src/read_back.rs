@@ -3,16 +3,12 @@
 //!
 //! An *early* pass follows a fault while the load still runs.
 //!
-//! A [`check`] knows its item by [`marks`]. During the load, [`items`] and [`reply_forms`] keep what was written and how it was
-//! acknowledged. Afterwards, [`response`] says what a read shows.
-//!
 //! [`claims`] evaluates the claims of the writes. The [`rehearsal`] sees what each step does to the claims,
 //! [`evidence`] compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts.
 //! The negative [`control`] tries the check on an item that was never written, and [`steady`] makes sure that a late
 //! write stays. Apart from all that, [`visibility`] times a sample of the writes.
 
 mod blame;
-mod check;
 mod claims;
 mod confirm;
 mod control;
@@ -22,23 +18,17 @@ mod evidence;
 mod familiar;
 mod foreign;
 mod interrupted;
-pub(crate) mod items;
 mod judge;
 mod listing;
-pub(crate) mod marks;
 mod network;
 mod overwrites;
 mod pending;
 mod record;
 mod rehearsal;
-pub(crate) mod reply_forms;
-pub(crate) mod response;
 mod rounds;
-mod sample_replies;
 mod settle;
 mod steady;
 mod subject;
-pub(crate) mod table;
 mod visibility;
 mod writes;
 
@@ -51,9 +41,8 @@ use tally_history::{Doubt, FaultRecord, is_retired};
 use tally_trial::TrialError;
 
 use crate::recorder::{AckedWrite, Recorder};
-use crate::requests::BoundLoads;
+use crate::requests::{BoundLoads, ReadBackCheck};
 use crate::transport::{Pace, Transport};
-pub(crate) use check::ReadBackCheck;
 use control::EmptyReply;
 use deadline::{Deadline, quiet_period};
 pub(crate) use network::Network;

@@ -5,12 +5,18 @@ mod binding;
 mod checks;
 mod contracts;
 mod credentials;
+mod items;
+mod marks;
 pub(crate) mod origins;
 mod preconditions;
 pub(crate) mod program;
+mod read_back_check;
+pub(crate) mod reply_forms;
+pub(crate) mod sample_replies;
 pub(crate) mod steps;
+pub(crate) mod table;
 mod tolerances;
-pub(crate) mod variables;
+mod variables;
 pub(crate) mod websockets;
 
 use std::cell::Cell;
@@ -25,12 +31,13 @@ use tally_request::{BoundCheck, Call, ParseError, Values};
 use tally_trial::TrialError;
 
 use crate::protocol::PreparedRequest;
-use crate::read_back::items::Version;
-use crate::read_back::{ReadBackCheck, reply_forms};
 use crate::rows::Rows;
 pub(crate) use acceptance::Acceptance;
 pub(crate) use binding::model_scope;
 pub(crate) use contracts::contracts;
+pub(crate) use items::{Item, Session, Version};
+pub(crate) use marks::Identity;
+pub(crate) use read_back_check::ReadBackCheck;
 pub(crate) use steps::BoundScenario;
 pub(crate) use variables::Assignment;
 

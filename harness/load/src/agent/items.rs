@@ -4,8 +4,7 @@
 
 use tally_agents::{Data, Harness, SealingKey};
 
-use crate::read_back::items::Version;
-use crate::requests::BoundLoads;
+use crate::requests::{BoundLoads, Version};
 
 /// The kind of [`Data`] that holds an item.
 pub(crate) const KIND: u8 = 2;

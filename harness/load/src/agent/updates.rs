@@ -14,8 +14,7 @@ use tally_agents::Harness;
 use tally_clients::{Options, Routing};
 
 use crate::client::ServiceClient;
-use crate::read_back::items::Session;
-use crate::requests::BoundLoads;
+use crate::requests::{BoundLoads, Session};
 
 /// How long an agent uses the address of a pod without hearing from the harness.
 const ADDRESS_LEASE: Duration = Duration::from_secs(5);

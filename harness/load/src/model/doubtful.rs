@@ -1,6 +1,6 @@
 //! Finds the replies to a model's operations that look like results, but may be errors.
 //!
-//! A write may have been refused if replies to its operation differ in [form](crate::read_back::reply_forms), and no read has
+//! A write may have been refused if replies to its operation differ in [form](crate::requests::reply_forms), and no read has
 //! returned the value of a write that got its form. A read in which `value` finds nothing may be an error if it has text or other
 //! fields in its place, or fields that no reply with a value had, unless the first key that was read before its first write got that form too. Other protocols than HTTP have statuses for
 //! their errors, and `error` or `applied` settles the question.
@@ -17,7 +17,7 @@ use tally_consistency::{Call, Reply};
 use tally_history::Status;
 
 use super::ModelLoad;
-use crate::read_back::reply_forms::{ReplyForms, form};
+use crate::requests::reply_forms::{ReplyForms, form};
 
 /// For so many writes of each form, Tally watches whether a read returns their values.
 const MAX_WATCHED_WRITES: u32 = 1_000;

@@ -9,7 +9,7 @@ use crate::protocol::PreparedRequest;
 use crate::transcript;
 
 /// The cause of a request without a response, also in words.
-pub(crate) fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
+pub(super) fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
     match sent.failure {
         Some(Failure::Timeout) => (Cause::Timeout, "timeout: no complete response came in time"),
         Some(Failure::Reset) | None => (

@@ -11,14 +11,10 @@ use tally_config::Effect;
 use tally_history::{Change, Found};
 use tally_request::{Clause, ResponseView};
 
-use super::ReadBackCheck;
-use super::items::{Session, Version};
-use super::marks::Identity;
-use super::response;
-use super::response::{decoded, looks_unwritten};
-use super::table::{Encounter, Entry, Fact, Sought, Table};
 use crate::empty_reply::Empty;
-use crate::requests::BoundLoad;
+use crate::outcome::{self, decoded, looks_unwritten};
+use crate::requests::table::{Encounter, Entry, Fact, Sought, Table};
+use crate::requests::{BoundLoad, Identity, ReadBackCheck, Session, Version};
 
 /// What one reply shows of one claim.
 #[derive(Debug)]
@@ -239,7 +235,7 @@ impl<'a> Claims<'a> {
     /// The result of the check alone. `missing` is the kind of empty reply that is a miss even if it passes.
     fn found(&self, index: usize, reply: &Exchange, missing: Option<Empty>) -> (Found, String) {
         let values = self.versions[index].session.values(&self.load.rows);
-        response::found(self.check, reply, &values, missing)
+        outcome::found(self.check, reply, &values, missing)
     }
 
     /// Whether `reply` can only be about the item of version `index`.

@@ -16,15 +16,13 @@ use tally_clients::Exchange;
 use tally_history::{Doubt, Found, ReadBack};
 use tally_trial::TrialError;
 
-use super::ReadBackCheck;
 use super::doubts::{self, never_held};
 use super::evidence::{Evidence, Finding};
-use super::marks::Identity;
 use super::rehearsal::Encore;
-use super::response::looks_unwritten;
 use super::{Pass, Reader, Subject, Writes, listing};
 use crate::empty_reply::Empty;
-use crate::outcome::describe;
+use crate::outcome::{describe, looks_unwritten};
+use crate::requests::{Identity, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
 /// How many writes that were found are read again, to see whether a new item has pushed one out.

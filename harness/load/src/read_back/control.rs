@@ -11,13 +11,11 @@ use tally_history::{Found, ReadBack, Transcript};
 use tally_request::{Cell, Name, Values};
 use tally_trial::TrialError;
 
-use super::ReadBackCheck;
-use super::response::found;
-use super::sample_replies::{holds_only_if_absent, passes};
 use super::{Pass, Reader, Round, Subject};
 use crate::empty_reply::Empty;
-use crate::outcome::describe;
-use crate::requests::BoundLoad;
+use crate::outcome::{describe, found};
+use crate::requests::sample_replies::{holds_only_if_absent, passes};
+use crate::requests::{BoundLoad, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
 /// The request number (`{{ n }}`) of the item that was never written: the largest value of a 32-bit column, which a

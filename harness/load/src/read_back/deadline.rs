@@ -9,7 +9,7 @@ use std::time::Duration;
 use tally_base::nanos;
 use tally_history::Doubt;
 
-use super::ReadBackCheck;
+use crate::requests::ReadBackCheck;
 
 /// By how much a backlog can lengthen the wait.
 const MAX_BACKLOG_WAIT: Duration = Duration::from_mins(5);

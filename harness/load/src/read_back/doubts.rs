@@ -7,14 +7,11 @@ use tally_clients::Exchange;
 use tally_history::{Doubt, FaultRecord, REHEARSAL, RecordedKind, Rehearsal, RehearsedRequest};
 use tally_request::{Presence, Values};
 
-use super::ReadBackCheck;
 use super::Reader;
 use super::control::demands_absence;
-use super::marks::Identity;
-use super::response::decoded;
-use super::table::is_unseen;
-use crate::outcome::describe;
-use crate::requests::BoundLoad;
+use crate::outcome::{decoded, describe};
+use crate::requests::table::is_unseen;
+use crate::requests::{BoundLoad, Identity, ReadBackCheck};
 
 /// What to do about a check that knows its items by no mark.
 pub(super) const MARK_REMEDY: &str = "send a value that only this write has, that later steps keep and that the read returns, such as `{{ id }}` or `{{ uuid }}` in a name or title; if the reply encodes it, compare it in the check";

@@ -17,10 +17,10 @@ use tally_config::Effect;
 use tally_history::{Change, Doubt, Found};
 
 use super::claims::{Claims, Row};
-use super::items::Version;
 use super::subject::Subject;
-use super::table::{Entry, Fact, Flips, Path};
 use crate::empty_reply::Empty;
+use crate::requests::Version;
+use crate::requests::table::{Entry, Fact, Flips, Path};
 
 /// How much of a value a message shows.
 const MAX_QUOTED_CHARS: usize = 60;

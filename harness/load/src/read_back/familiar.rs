@@ -8,12 +8,11 @@ use tally_clients::Exchange;
 use tally_history::{Change, Status};
 use tally_request::{BoundCheck, Presence};
 
-use super::ReadBackCheck;
-use super::marks::Identity;
-use super::reply_forms::{Form, add_fields};
-use super::response::decoded;
-use super::table::{Entry, Table};
 use crate::empty_reply::Empty;
+use crate::outcome::decoded;
+use crate::requests::reply_forms::{Form, add_fields};
+use crate::requests::table::{Entry, Table};
+use crate::requests::{Identity, ReadBackCheck};
 
 /// The fields of a successful JSON reply. Other protocols than HTTP have statuses for their errors.
 fn fields(check: &ReadBackCheck, reply: &Exchange) -> Option<Form> {

@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use tally_clients::Exchange;
 use tally_history::Doubt;
 
-use super::response::decoded;
 use super::{Pass, Reader, Subject, Writes};
+use crate::outcome::decoded;
 
 /// The most different replies that are kept, and the most bytes of each.
 const MAX_REPLIES: usize = 64;

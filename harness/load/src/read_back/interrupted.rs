@@ -9,11 +9,9 @@ use tally_request::Values;
 use tally_trial::TrialError;
 
 use super::control::UNWRITTEN_NUMBER;
-use super::response;
-use super::response::{decoded, operands};
 use super::{Pace, Pass, Reader, Round};
 use crate::empty_reply::Empty;
-use crate::outcome::describe;
+use crate::outcome::{self, decoded, describe, operands};
 use crate::requests::RequestPosition;
 use crate::scenario::read_back as scenario;
 
@@ -154,7 +152,7 @@ impl Reader<'_> {
         unwritten_replies: &UnwrittenReplies,
     ) -> (Found, String) {
         let check = pass.check;
-        let (finding, why) = response::found(check, exchange, values, None);
+        let (finding, why) = outcome::found(check, exchange, values, None);
         let is_nothing = |exchange| Empty::of(&check.request, exchange) == Some(Empty::Nothing);
         if !matches!(finding, Found::Gone | Found::Changed) || is_nothing(exchange) {
             return (finding, why);

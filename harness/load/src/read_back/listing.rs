@@ -9,11 +9,9 @@ use std::sync::Arc;
 use serde_json::Value;
 use tally_clients::Exchange;
 
-use super::ReadBackCheck;
-use super::marks::Identity;
-use super::response::decoded;
 use super::{Reader, Writes};
-use crate::requests::BoundLoads;
+use crate::outcome::decoded;
+use crate::requests::{BoundLoads, Identity, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
 /// How many writes are searched for two with the same read.

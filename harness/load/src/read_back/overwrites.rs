@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use super::ReadBackCheck;
 use super::Reader;
+use crate::requests::ReadBackCheck;
 
 /// The index of the newest write, by the hash of its read-back request and of the values that find it in a listing.
 #[derive(Debug, Default)]

@@ -2,10 +2,9 @@
 
 use tally_request::Values;
 
-use super::ReadBackCheck;
 use super::subject::Subject;
 use crate::recorder::Recorder;
-use crate::requests::BoundLoads;
+use crate::requests::{BoundLoads, ReadBackCheck};
 
 /// A write whose read-back is still open, and what the history has of it from this pass.
 #[derive(Clone, Copy, Debug, Default)]

@@ -23,16 +23,13 @@ use tally_trial::TrialError;
 
 use self::item::Item;
 use self::witness::Witness;
-use super::ReadBackCheck;
 use super::control::UNWRITTEN_NUMBER;
 use super::doubts::{never_worked, unmarked_load_doubt};
-use super::items::{Session, Version};
-use super::response;
-use super::table::{Entry, Fact, is_unseen};
 use super::{Pace, Reader};
 use crate::empty_reply::Empty;
 use crate::outcome;
-use crate::requests::{BoundLoad, RequestPosition};
+use crate::requests::table::{Entry, Fact, is_unseen};
+use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session, Version};
 use crate::scenario::Steps;
 use crate::scenario::walk::{Place, Walk};
 
@@ -290,7 +287,7 @@ impl<'a> Rehearsal<'a> {
             let found = loads.values(position, |values| {
                 let reply = reader.read_extra(check, position, values)?;
                 let reply = reply.filter(|reply| Empty::of(&check.request, reply).is_none());
-                Ok::<_, TrialError>(reply.map(|reply| response::found(check, &reply, values, None).0))
+                Ok::<_, TrialError>(reply.map(|reply| outcome::found(check, &reply, values, None).0))
             })?;
             witness.table.fails_for_old_item = found == Some(Found::Changed);
             item_exists |= matches!(found, Some(Found::Kept | Found::Changed));

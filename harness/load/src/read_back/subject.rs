@@ -8,13 +8,11 @@ use tally_clients::Exchange;
 use tally_config::Effect;
 use tally_request::{Name, Values};
 
-use super::ReadBackCheck;
 use super::claims::Claims;
-use super::items::{Item, Session, Version};
-use super::table::Path;
 use crate::credential_names::is_credential_name;
 use crate::recorder::{AckedWrite, Recorder};
-use crate::requests::{BoundLoad, BoundLoads, BoundScenario};
+use crate::requests::table::Path;
+use crate::requests::{BoundLoad, BoundLoads, BoundScenario, Item, ReadBackCheck, Session, Version};
 use crate::scenario::read_back::was_valid_at;
 
 /// The most names under which an item is sought.

@@ -12,13 +12,12 @@ use tally_request::{BoundCheck, Draws, Name, Request, Scope, Template};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
+use super::marks::Sources;
 use super::websockets::SocketUses;
-use super::{BoundLoad, BoundLoads, check_grpc_fields, flawed, origins, preconditions, steps};
+use super::{BoundLoad, BoundLoads, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions, steps};
 use crate::body_files::searchable;
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
-use crate::read_back::ReadBackCheck;
-use crate::read_back::marks::Sources;
 use crate::rows::check_rows;
 
 impl BoundLoads {

@@ -16,18 +16,17 @@ use tally_trial::TrialError;
 
 use super::acceptance::Acceptance;
 use super::credentials::{SecretKeys, is_within};
+use super::items::{Item, Items, Session, Version};
+use super::marks::Sources;
 use super::origins;
 use super::program::{Instruction, Program};
 use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 use super::websockets::SocketUses;
-use super::{BoundLoad, RequestPosition, check_grpc_fields, flawed};
+use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::body_files::searchable;
 use crate::credential_names::is_credential_name;
 use crate::inputs::Input;
 use crate::protocol::PreparedRequest;
-use crate::read_back::ReadBackCheck;
-use crate::read_back::items::{Item, Items, Session, Version};
-use crate::read_back::marks::Sources;
 use crate::rows::{Rows, check_rows};
 
 #[derive(Debug)]

@@ -47,7 +47,7 @@ pub(super) fn variable_index(name: &str, scope: &Scope) -> usize {
 }
 
 /// The indices of those `names` that are variables.
-pub(crate) fn variable_indices<'a>(
+pub(super) fn variable_indices<'a>(
     names: impl Iterator<Item = &'a Name>,
     scope: &Scope,
 ) -> impl Iterator<Item = usize> {

@@ -13,7 +13,7 @@ use tally_config::{MAX_PASSES, Repeat};
 use tally_request::{BoundCheck, Cell, CellType, CheckOutcome, Random};
 
 use super::step::Steps;
-use crate::read_back::items::Session;
+use crate::requests::Session;
 use crate::requests::program::{Instruction, Loop};
 
 /// The passes of a loop in a rehearsal, if its range allows: enough to show what a step does to the latest pass, and to older ones.

@@ -20,8 +20,7 @@ use tally_secrets::{learn_captured, learn_words, quote, with_issued};
 use crate::outcome::redirect::Redirect;
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
-use crate::read_back::items::Session;
-use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, RequestPosition};
+use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, RequestPosition, Session};
 use crate::trace::Entry;
 
 /// The most bytes of a captured value.

@@ -10,8 +10,7 @@ use tally_trial::TrialError;
 
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::step::Steps;
-use crate::read_back::items::Session;
-use crate::requests::BoundLoads;
+use crate::requests::{BoundLoads, Session};
 use crate::transport::Transport;
 
 /// How long one response may take, if the load has a shorter timeout.

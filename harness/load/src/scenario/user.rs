@@ -19,7 +19,7 @@ use super::groups::{Passes, Sequel};
 use super::step::Steps;
 use super::websocket::SocketLife;
 use crate::jars::Jars;
-use crate::read_back::items::{Session, Version};
+use crate::requests::{Session, Version};
 use crate::users::{Next, STRANDS, Start, Turn};
 
 #[derive(Debug)]
@@ -412,7 +412,7 @@ impl User {
             done.needs_read_back = is_acknowledged;
             if is_acknowledged {
                 let request = scenario.steps[step].request();
-                let form = crate::read_back::reply_forms::form(request, exchange);
+                let form = crate::requests::reply_forms::form(request, exchange);
                 steps.load.reply_forms.note((step, turn.position.n), form);
             }
         } else {

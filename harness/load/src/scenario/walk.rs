@@ -15,9 +15,8 @@ use tally_trial::TrialError;
 use super::cursor::{Cursor, Pauses, Stop};
 use super::step::Steps;
 use crate::outcome::describe;
-use crate::read_back::items::Session;
-use crate::requests::RequestPosition;
 use crate::requests::program::Instruction;
+use crate::requests::{RequestPosition, Session};
 use crate::transport::Transport;
 
 /// The least pause in a loop that waits for something.
@@ -237,7 +236,7 @@ impl<'a> Walk<'a> {
         let spec = &steps.scenario.spec;
         let (done, is_complete) = steps.complete(step, &mut self.session, &exchange);
         if spec.steps[step].effect.is_some() && done.is_acknowledged() {
-            let form = crate::read_back::reply_forms::form(steps.scenario.steps[step].request(), &exchange);
+            let form = crate::requests::reply_forms::form(steps.scenario.steps[step].request(), &exchange);
             steps.load.reply_forms.note((step, self.session.n as u32), form);
         }
         let op = Op {

@@ -9,7 +9,7 @@ use tally_history::{Completion, Messages, Outcome};
 use tally_request::CheckOutcome;
 
 use super::step::Steps;
-use crate::read_back::items::Session;
+use crate::requests::Session;
 use crate::requests::websockets::SocketUse;
 
 impl Steps<'_> {

@@ -6,10 +6,8 @@ use tally_clients::Exchange;
 use tally_history::{Completion, Found, Status};
 use tally_trial::TrialError;
 
-use crate::read_back::ReadBackCheck;
-use crate::read_back::items::{Session, Version};
 use crate::read_back::{Reader, Round};
-use crate::requests::{BoundLoad, RequestPosition};
+use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition, Session, Version};
 use crate::scenario::Steps;
 use crate::scenario::walk::Walk;
 

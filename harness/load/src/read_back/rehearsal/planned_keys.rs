@@ -9,14 +9,12 @@ use tally_trial::TrialError;
 use super::Rehearsal;
 use super::item::Item;
 use crate::empty_reply::Empty;
+use crate::outcome;
 use crate::read_back::Pace;
 use crate::read_back::claims::key;
 use crate::read_back::control::demands_absence;
 use crate::read_back::doubts::old_items;
-use crate::read_back::items::Session;
-use crate::read_back::marks::Identity;
-use crate::read_back::response;
-use crate::requests::RequestPosition;
+use crate::requests::{Identity, RequestPosition, Session};
 use crate::scenario::Steps;
 use crate::scenario::walk::{Place, Walk};
 
@@ -65,7 +63,7 @@ impl Rehearsal<'_> {
                 &mut |reply| {
                     let planned = &keys[reply.sent.n as usize];
                     reader.record_read(check, planned.position, reply);
-                    let holds = |session: &Session| match response::found(
+                    let holds = |session: &Session| match outcome::found(
                         check,
                         reply,
                         &session.values(&load.rows),
@@ -75,7 +73,7 @@ impl Rehearsal<'_> {
                     {
                         Found::Kept | Found::Doubled => true,
                         found => {
-                            is_counted && found == Found::Changed && !response::looks_unwritten(check, reply)
+                            is_counted && found == Found::Changed && !outcome::looks_unwritten(check, reply)
                         }
                     };
                     if Empty::of(&check.request, reply).is_none()

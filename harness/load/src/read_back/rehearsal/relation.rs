@@ -4,8 +4,8 @@
 //! other item looks the same from a service that replaces it on purpose, and from one that loses it.
 
 use super::item::Item;
-use crate::read_back::ReadBackCheck;
 use crate::read_back::claims::{Claims, key};
+use crate::requests::ReadBackCheck;
 
 /// Whether the latest request of `item` is about the item of the `earlier` version: it has that item's key or something that the
 /// service issued, or the item's values arrive under the new key without being sent.

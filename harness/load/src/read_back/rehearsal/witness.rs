@@ -16,17 +16,14 @@ use tally_trial::TrialError;
 use super::item::Item;
 use super::relation::is_about;
 use crate::empty_reply::Empty;
-use crate::read_back::ReadBackCheck;
+use crate::outcome::{self, operands};
 use crate::read_back::claims::{Claims, Row, key};
 use crate::read_back::control::UNWRITTEN_NUMBER;
 use crate::read_back::doubts::{MARK_REMEDY, never_held};
-use crate::read_back::items::{Session, Version};
-use crate::read_back::marks::Identity;
-use crate::read_back::response;
-use crate::read_back::response::operands;
-use crate::read_back::sample_replies::holds_only_if_absent;
-use crate::read_back::table::{Entry, Fact, Flips, Path, Table};
 use crate::read_back::{familiar, listing};
+use crate::requests::sample_replies::holds_only_if_absent;
+use crate::requests::table::{Entry, Fact, Flips, Path, Table};
+use crate::requests::{Identity, ReadBackCheck, Session, Version};
 
 /// The wait for a change that has already failed to appear within the check's `within` once.
 const SHORT_WAIT: Duration = Duration::from_millis(200);
@@ -226,7 +223,7 @@ impl<'a> Witness<'a> {
             let wants_absence = self.table.fails_for_old_item || holds_only_if_absent(check, &values);
             let empty = Empty::of(&check.request, &reply);
             self.view.missing = empty.filter(|_| !load.is_single_write() || !wants_absence);
-            let (found, _) = response::found(check, &reply, &values, self.view.missing);
+            let (found, _) = outcome::found(check, &reply, &values, self.view.missing);
             let is_absent = matches!(found, Found::Gone | Found::Changed);
             self.table.has_seen_absence |= is_absent;
             if is_absent {
@@ -349,7 +346,7 @@ impl<'a> Witness<'a> {
         reader.with_unwritten_values(check, &values, UNWRITTEN_NUMBER, |values, names_other_item| {
             if names_other_item
                 && let Some(reply) = reader.read_extra(check, item.position, values)?
-                && response::found(check, &reply, values, None).0.is_miss()
+                && outcome::found(check, &reply, values, None).0.is_miss()
             {
                 familiar::note(&mut self.table, check, &reply, true);
             }

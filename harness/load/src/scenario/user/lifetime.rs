@@ -13,7 +13,7 @@ use serde_json::Value;
 use tally_base::nanos;
 use tally_clients::{Exchange, Response};
 
-use crate::read_back::items::Session;
+use crate::requests::Session;
 use crate::scenario::step::Steps;
 
 /// Services state and check lifetimes in whole seconds, so a login may end this much earlier.

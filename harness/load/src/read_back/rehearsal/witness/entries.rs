@@ -10,10 +10,10 @@ use super::{Witness, flips};
 use crate::empty_reply::Empty;
 use crate::read_back::claims::{Claims, Row};
 use crate::read_back::doubts::MARK_REMEDY;
-use crate::read_back::items::Version;
 use crate::read_back::rehearsal::item::Item;
 use crate::read_back::rehearsal::relation::is_about;
-use crate::read_back::table::{Fact, Flips};
+use crate::requests::Version;
+use crate::requests::table::{Fact, Flips};
 
 impl Witness<'_> {
     /// Enters what the latest step did, given the replies before it.

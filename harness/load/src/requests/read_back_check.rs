@@ -27,8 +27,8 @@ use tally_request::{BoundCheck, Name, ParseError, Scope, Template, Values};
 
 use super::marks::{Identity, Sources};
 use super::table::Table;
+use super::variables::variable_indices;
 use crate::protocol::PreparedRequest;
-use crate::requests::variables::variable_indices;
 
 /// A check that reads back acknowledged requests.
 #[derive(Debug)]
@@ -125,7 +125,7 @@ impl ReadBackCheck {
 
     /// Binds `check`; `None` if it is not a read-back, but a check of the load's own responses.
     /// `is_per_iteration` says whether a placeholder has its own value in each iteration.
-    pub(crate) fn bind(
+    pub(super) fn bind(
         check: &tally_config::ServiceCheck,
         service: &Service,
         plan: &Plan,

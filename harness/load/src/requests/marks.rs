@@ -20,11 +20,11 @@ pub(crate) enum Identity {
 #[derive(Debug, Default)]
 pub(crate) struct Sources {
     /// Each assignment of an iteration: the name of its variable, and the names in its template.
-    pub(crate) assignments: Vec<(Name, Vec<Name>)>,
+    pub(super) assignments: Vec<(Name, Vec<Name>)>,
     /// The variables that steps capture, each with whether its step has an `effect`.
-    pub(crate) captures: Vec<(Name, bool)>,
+    pub(super) captures: Vec<(Name, bool)>,
     /// The service starts without data, so no earlier run has sent it the same numbers.
-    pub(crate) starts_empty: bool,
+    pub(super) starts_empty: bool,
 }
 
 impl Sources {
@@ -38,7 +38,7 @@ impl Sources {
     }
 
     /// `names`, and all that their values are made of: `id` for a `title` that is set to `note {{ id }}`.
-    pub(crate) fn with_sources(&self, mut pending: Vec<Name>) -> Vec<Name> {
+    pub(super) fn with_sources(&self, mut pending: Vec<Name>) -> Vec<Name> {
         let mut found = Vec::new();
         while let Some(name) = pending.pop() {
             if !found.contains(&name) {
@@ -62,14 +62,14 @@ impl Sources {
     }
 
     /// Whether the variable is a generated mark with at most fixed text around it, and so can be sought in a reply.
-    pub(crate) fn is_generated_mark(&self, variable: &Name) -> bool {
+    pub(super) fn is_generated_mark(&self, variable: &Name) -> bool {
         let is_lone_mark =
             |names: &[Name]| matches!(names, [Name::Generated(generator)] if generator.is_mark());
         self.has_mark(variable) && self.templates_of(variable).all(is_lone_mark)
     }
 
     /// Whether every run sends the same `key`.
-    pub(crate) fn is_planned(&self, key: &[Name]) -> bool {
+    pub(super) fn is_planned(&self, key: &[Name]) -> bool {
         let sources = self.with_sources(key.to_vec());
         !key.is_empty()
             && !sources
@@ -78,7 +78,7 @@ impl Sources {
     }
 
     /// The identity of a check that selects its item by the names in `key`, and compares those in `compared`.
-    pub(crate) fn identity(&self, key: &[Name], compared: &[Name]) -> Identity {
+    pub(super) fn identity(&self, key: &[Name], compared: &[Name]) -> Identity {
         let has_mark = |names: &[Name]| names.iter().any(|name| self.has_mark(name));
         let has_number = |names: &[Name]| self.with_sources(names.to_vec()).contains(&Name::Number);
         let is_assigned = |name: &Name| self.captures.contains(&(name.clone(), true));

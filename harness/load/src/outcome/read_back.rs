@@ -7,9 +7,9 @@ use tally_clients::Exchange;
 use tally_history::Found;
 use tally_request::{CheckOutcome, ResponseView, Status, Values};
 
-use super::ReadBackCheck;
+use super::evidence::failure_cause;
 use crate::empty_reply::Empty;
-use crate::outcome::evidence::failure_cause;
+use crate::requests::ReadBackCheck;
 
 /// What the response to a read-back shows about the write, and why. `unwritten_reply` is the kind of empty reply that an
 /// unwritten item gets: such a reply means that the write is gone, even if it passes the check.
