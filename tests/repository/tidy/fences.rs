@@ -57,6 +57,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
         "clap",
         &[
             "tally",
+            "tally-benches",
             "tally-commands",
             "tally-platform-commands",
             "tally-output",

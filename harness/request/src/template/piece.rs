@@ -68,13 +68,13 @@ mod tests {
 
     #[test]
     fn a_placeholder_ends_at_the_first_closing_braces() {
-        let found: Vec<_> = pieces(r#"}}ä{{ a }}}{{ "{{" }}{{}}{{ b }"#)
+        let found: Vec<_> = pieces("}}\u{e4}{{ a }}}{{ \"{{\" }}{{}}{{ b }")
             .map(|piece| (piece.start, piece.written, piece.is_text(), piece.inside()))
             .collect();
         assert_eq!(
             found,
             [
-                (0, "}}ä", true, None),
+                (0, "}}\u{e4}", true, None),
                 (4, "{{ a }}", false, Some(" a ")),
                 (11, "}", true, None),
                 (12, r#"{{ "{{" }}"#, false, Some(r#" "{{" "#)),

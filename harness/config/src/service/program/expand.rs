@@ -6,7 +6,7 @@
 //! For example, in the second node of the cluster `etcd`, `{{ node }}` becomes `etcd-1`. If `peer` is its second port,
 //! `{{ port.peer }}` becomes `{{ port.etcd-1.peer }}`, which gets its number when the trial starts.
 
-use std::net::Ipv4Addr;
+use core::net::Ipv4Addr;
 
 use super::layout::{Layout, Variable, address_of, key_of_port, node_address};
 use super::{Port, Program, Service, fill};

@@ -484,7 +484,7 @@ impl<'a> Notes<'a> {
             (["note", key], _) => {
                 return match state.find(key).and_then(|index| state.notes[index].real.as_ref()) {
                     Some((lines, _)) if self.shape.flow == Flow::Counts => {
-                        (200, json!({ "lines": lines, "count": lines.len() }))
+                        (200, json!({ "first": lines[0], "count": lines.len() }))
                     }
                     Some((lines, colour)) => (200, json!({ "lines": lines, "colour": colour })),
                     None if state.defect == Some(Defect::AnswersAnything) && state.crashed.is_some() => {
