@@ -10,7 +10,8 @@ mod words;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ParseError;
-use crate::template::{Template, Within, leading_placeholder, replace_placeholders};
+use crate::piece::{leading_placeholder, replace_placeholders};
+use crate::template::{Template, Within};
 
 /// The longest text of a request.
 const MAX_BYTES: usize = 1 << 20;

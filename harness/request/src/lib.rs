@@ -56,6 +56,7 @@ mod location;
 mod number;
 mod path;
 mod patterns;
+mod piece;
 mod request;
 mod response;
 mod schema;
@@ -73,6 +74,7 @@ pub use generated::{Draws, Generator, Random, TimeFormat};
 pub use location::{absolute_url, split_url};
 pub use number::canonical;
 pub use path::Path;
+pub use piece::{Piece, pieces, replace_placeholders};
 pub use request::{
     Binary, BoundRequest, MAX_BODY, Method, Part, Request, RowFiles, body_text, has_placeholder, media_type,
 };
@@ -81,4 +83,4 @@ pub use schema::{Call, Files, Schema, SchemaError, SchemaLimit, SchemaSize};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};
-pub use template::{BoundTemplate, Piece, Template, Within, pieces, replace_placeholders};
+pub use template::{BoundTemplate, Template, Within};

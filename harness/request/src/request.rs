@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Syntax;
 use crate::error::ParseError;
-use crate::template::{Piece, Template, pieces};
+use crate::piece::{Piece, pieces};
+use crate::template::Template;
 
 pub use body::{Binary, MAX_BODY, body_text};
 pub use bound::BoundRequest;

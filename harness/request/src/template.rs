@@ -6,7 +6,6 @@
 mod binary;
 mod bound;
 mod filter;
-mod piece;
 mod slot;
 
 use std::sync::Arc;
@@ -16,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use crate::error::ParseError;
 use crate::generated::Generator;
 use crate::location::encode_value;
+use crate::piece::pieces;
 use crate::scope::{Name, candidates, unknown_name_error};
 pub use bound::BoundTemplate;
 use filter::{Filter, Operation};
-pub use piece::{Piece, pieces, replace_placeholders};
-pub(crate) use piece::{inside, leading_placeholder};
+
 use slot::breaks_header;
 
 /// The limit on placeholders in a template. Only a `body_file` is large enough to reach it.

@@ -59,7 +59,7 @@ pub(crate) struct Entry {
     pub(crate) flips: BTreeMap<Path, Flips>,
     /// The facts that were true of its own claim afterwards.
     pub(crate) true_after: BTreeSet<Fact>,
-    /// The same for each rehearsal of each pass; see [`Claims::pass`](super::claims::Claims::pass).
+    /// The same for each rehearsal of each pass of a loop, counted from 0.
     pub(crate) true_after_pass: BTreeMap<usize, Vec<BTreeSet<Fact>>>,
     /// The values that clauses read from its item before it, each with the index of its clause.
     pub(crate) earlier_values: BTreeSet<(usize, Vec<String>)>,

@@ -4,7 +4,7 @@ use super::parameter::{self, is_word_character};
 use super::untyped::Outline;
 use super::{next_symbol, unclosed};
 use crate::error::ParseError;
-use crate::template::inside;
+use crate::piece::inside;
 
 /// The protocol counts the parameters of a statement in 16 bits.
 const MAX_PARAMETERS: usize = 65_535;

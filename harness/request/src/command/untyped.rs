@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use super::parameter::is_word_character;
 use crate::generated::Generator;
-use crate::template::inside;
+use crate::piece::inside;
 
 /// The words after which a parenthesis holds no arguments.
 const KEYWORDS: &str = "select distinct where having on and or not case when then else by between symmetric returning values union";
