@@ -66,11 +66,18 @@ fn add_unseen_steps(stored: &mut Rehearsal, load_index: u16, load: &BoundLoad) {
             continue;
         }
 
+        let is_partly_seen = (load.read_backs.iter())
+            .any(|check| check.observed().sees(step).values().any(|is_seen| *is_seen));
+        let when = if is_partly_seen {
+            "some passes of its loop"
+        } else {
+            "it"
+        };
         // Stored step numbers count from the start of the login.
         (stored.unseen_steps).push((load_index, (step - scenario.spec.login.start) as u16));
         stored.doubts.push(Doubt::new(
             format!(
-                "no check sees the effect of the step `{}.{}`: `{}` gave the same result before and after it",
+                "no check sees the effect of the step `{}.{}`: `{}` gave the same result before and after {when}",
                 load.name, spec.name, load.read_backs[0].name
             ),
             "if a check compares what that step changes, the service ignored the step; otherwise compare that, or remove its `effect`, after which nothing checks it",

@@ -61,6 +61,8 @@ pub(crate) struct Entry {
     pub(crate) true_after: BTreeSet<Fact>,
     /// The same for each rehearsal of each pass of a loop, counted from 0.
     pub(crate) true_after_pass: BTreeMap<usize, Vec<BTreeSet<Fact>>>,
+    /// Whether the check noticed it as the first, second and later write of that step in an iteration.
+    pub(crate) noticed_repetitions: BTreeMap<usize, bool>,
     /// The values that clauses read from its item before it, each with the index of its clause.
     pub(crate) earlier_values: BTreeSet<(usize, Vec<String>)>,
     /// Whether it flipped a fact of an earlier claim, by the step of that claim.
@@ -188,14 +190,25 @@ impl Table {
         self.destinations.extend(destination.map(str::to_owned));
     }
 
-    /// Whether `step` makes a difference to the check; none if there was no occasion to see.
-    pub(crate) fn sees(&self, step: usize) -> Option<bool> {
-        self.steps.get(&step).map(Entry::is_visible)
+    /// Whether each repetition of `step` makes a difference to the check; empty if there was no occasion to see.
+    pub(crate) fn sees(&self, step: usize) -> BTreeMap<usize, bool> {
+        let Some(entry) = self.steps.get(&step) else {
+            return BTreeMap::new();
+        };
+        let mut seen = entry.noticed_repetitions.clone();
+        seen.entry(0).or_insert(true);
+        for is_seen in seen.values_mut() {
+            *is_seen = entry.is_visible() && (*is_seen || entry.is_revealed);
+        }
+        seen
     }
 }
 
-/// Whether at least one check misses the `effect` of a step, and none sees it. `sightings` has [`Table::sees`] of each.
-pub(crate) fn is_unseen(sightings: impl Iterator<Item = Option<bool>>) -> bool {
-    // `true` sorts above `false`, so the maximum is `false` only if all known sightings are.
-    sightings.flatten().max() == Some(false)
+/// Whether a step has a repetition whose `effect` at least one check misses, and none sees. `sightings` has [`Table::sees`] of each.
+pub(crate) fn is_unseen(sightings: impl Iterator<Item = BTreeMap<usize, bool>>) -> bool {
+    let mut by_any_check = BTreeMap::<usize, bool>::new();
+    for (repetition, is_seen) in sightings.flatten() {
+        *by_any_check.entry(repetition).or_default() |= is_seen;
+    }
+    by_any_check.values().any(|is_seen| !is_seen)
 }

@@ -111,10 +111,27 @@ impl Witness<'_> {
         if !flips.is_empty() {
             load.reply_forms.note_found((step, claims.versions[last].n));
         }
+        if effect == Some(Effect::Write) {
+            self.note_repetition(item, [&before, &after], &flips);
+        }
         self.note_own_claim(claims, &after, flips);
         if after.holds() {
             self.confirm(item, claims, &earlier, &after);
         }
+    }
+
+    /// Enters whether the check noticed the latest write, which may be one of several by the same step.
+    fn note_repetition(&mut self, item: &Item<'_>, [before, after]: [&Row; 2], flips: &Flips) {
+        let Some((Version { step, .. }, earlier)) = item.versions.split_last() else {
+            return;
+        };
+        // A count on its way to what the check wants flips nothing yet. A compared value may be the old one by chance.
+        let mut clauses = before.clauses.iter().zip(&after.clauses);
+        let advances = clauses.any(|(old, new)| !new.holds && old.operands != new.operands);
+        let is_noticed = !flips.is_empty() || advances || item.load().sets_compared_variable(*step);
+        let repetition = earlier.iter().filter(|version| version.step == *step).count();
+        let noticed = &mut self.table.entry(*step).noticed_repetitions;
+        *noticed.entry(repetition).or_default() |= is_noticed;
     }
 
     /// Enters what the latest step did to the `earlier` claims. Its own has these `flips`, and now `holds` or not.

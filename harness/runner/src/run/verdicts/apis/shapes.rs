@@ -36,8 +36,10 @@ enum Flow {
     Appends,
     /// The same, and then it may remove the last line.
     AppendsAndRemoves,
-    /// Adds three lines in a loop. The check only counts the lines, and so holds after the last pass alone.
-    Counts,
+    /// Adds three lines in a loop. The check only wants so many lines, and so holds from one of the passes on.
+    Counts {
+        least: usize,
+    },
     /// Creates further notes, in a loop.
     CreatesMore,
     /// Creates a blue note after the red one, in a step of its own or as the second pass of one.
@@ -208,7 +210,9 @@ impl Shape {
             defect: random.random_bool(0.5).then_some(defect),
         };
         if shape.flow == Appends && shape.check == Check::Title && random.random() {
-            let flow = Flow::Counts;
+            let flow = Flow::Counts {
+                least: random.random_range(2..=4),
+            };
             return Self { flow, ..shape };
         }
         shape
@@ -251,7 +255,7 @@ impl Shape {
             Flow::UpdatesAndDeletes => write("update/{{ key }}", "chance = 0.6") + delete,
             Flow::Recolours => write("update/{{ key }}", ""),
             Flow::Appends => write("append/{{ key }}", "repeat = '1..3'"),
-            Flow::Counts => write("append/{{ key }}", "repeat = 3"),
+            Flow::Counts { .. } => write("append/{{ key }}", "repeat = 3"),
             Flow::AppendsAndRemoves => {
                 write("append/{{ key }}", "repeat = '1..3'")
                     + &delete.replace("delete/{{ key }}", "remove/{{ key }}/{{ title }}")
@@ -264,7 +268,9 @@ impl Shape {
             }
         };
         let (path, that) = match self.check {
-            Check::Title if self.flow == Flow::Counts => ("/note/{{ key }}", "json('$.count') == 4"),
+            Check::Title if let Flow::Counts { least } = self.flow => {
+                ("/note/{{ key }}", &*format!("json('$.count') >= {least}"))
+            }
             Check::Title => (
                 "/note/{{ key }}",
                 "json('$.lines[*]') contains title && json('$.colour') == colour",
@@ -289,9 +295,10 @@ impl Shape {
         );
         let has_marks = has_marks || matches!((self.title, self.check), (Title::NumberedId, Check::Title));
         let sees_all = !matches!((self.flow, self.check), (Flow::AppendsAndRemoves, Check::Status));
-        let is_cut_short = matches!(self.flow, Flow::Counts) && self.has_victim;
+        // The check misses the last passes, or the crash may come before the one that it sees.
+        let misses_passes = matches!(self.flow, Flow::Counts { least } if least < 4 || self.has_victim);
         has_marks
-            && !is_cut_short
+            && !misses_passes
             && sees_all
             && self.refusal.is_none()
             && !matches!(self.check, Check::Page(..1_000, _) | Check::FilteredPage(_))
@@ -483,7 +490,7 @@ impl<'a> Notes<'a> {
             (["list"], Check::FilteredPage(length)) => return (200, state.filtered_page(length)),
             (["note", key], _) => {
                 return match state.find(key).and_then(|index| state.notes[index].real.as_ref()) {
-                    Some((lines, _)) if self.shape.flow == Flow::Counts => {
+                    Some((lines, _)) if matches!(self.shape.flow, Flow::Counts { .. }) => {
                         (200, json!({ "first": lines[0], "count": lines.len() }))
                     }
                     Some((lines, colour)) => (200, json!({ "lines": lines, "colour": colour })),

@@ -139,7 +139,7 @@ fn a_loop_that_was_cut_short_is_not_held_to_its_last_pass() {
         let shape = Shape {
             has_victim,
             defect,
-            ..plain(Flow::Counts, crash)
+            ..plain(Flow::Counts { least: 4 }, crash)
         };
         let report = Notes::of(&shape).run("later-1", defect);
         assert_eq!(
@@ -148,4 +148,23 @@ fn a_loop_that_was_cut_short_is_not_held_to_its_last_pass() {
             "{shape:?}"
         );
     }
+}
+
+#[test]
+fn one_pass_of_a_loop_does_not_vouch_for_those_that_no_check_sees() {
+    let defect = Some(Defect::RollsBack(1));
+    let shape = Shape {
+        has_victim: false,
+        defect,
+        ..plain(Flow::Counts { least: 2 }, 16)
+    };
+    let notes = Notes::of(&shape);
+    let report = notes.run("later-1", defect);
+    assert!(notes.is_harmed());
+    assert_eq!(verdict(&report), Exit::Inconclusive);
+    assert!(
+        report
+            .doubts()
+            .any(|doubt| doubt.cause.contains("some passes of its loop"))
+    );
 }
