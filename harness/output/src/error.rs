@@ -15,25 +15,25 @@ use crate::Exit;
 pub enum CommandError {
     /// A flag, file or name cannot be used.
     #[error(transparent)]
-    BadInput(Problem),
+    BadInput(ErrorDetail),
     /// This machine lacks something, such as a tool, a permission or room on a disk.
     #[error(transparent)]
-    Environment(Problem),
+    Environment(ErrorDetail),
     /// The target does not start, or does not respond.
     #[error(transparent)]
-    Setup(Problem),
+    Setup(ErrorDetail),
     /// Something could not be removed or restored.
     #[error(transparent)]
-    Cleanup(Problem),
+    Cleanup(ErrorDetail),
     /// The data do not support a result.
     #[error(transparent)]
-    Inconclusive(Problem),
+    Inconclusive(ErrorDetail),
     /// The subject did not do what was asked of it.
     #[error(transparent)]
-    Failed(Problem),
+    Failed(ErrorDetail),
     /// Tally itself is at fault.
     #[error(transparent)]
-    Bug(Problem),
+    Bug(ErrorDetail),
     /// The command line cannot be parsed.
     #[error(transparent)]
     Usage(#[from] clap::Error),
@@ -74,14 +74,14 @@ pub enum CommandError {
 /// The message of an error, with its cause and its remedy.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub struct Problem {
+pub struct ErrorDetail {
     message: String,
     #[source]
     cause: Cause,
     help: Option<String>,
 }
 
-impl Problem {
+impl ErrorDetail {
     fn of(cause: impl Into<Cause>) -> Self {
         let cause = cause.into();
         Self {
@@ -92,8 +92,8 @@ impl Problem {
     }
 }
 
-/// Matches the variants that hold a [`Problem`].
-macro_rules! any_problem {
+/// Matches the variants that hold a [`ErrorDetail`].
+macro_rules! any_detail {
     ($problem:ident) => {
         Self::BadInput($problem)
             | Self::Environment($problem)
@@ -133,12 +133,12 @@ impl CommandError {
 
     /// [`Self::BadInput`].
     pub fn bad_input(cause: impl Into<Cause>) -> Self {
-        Self::BadInput(Problem::of(cause))
+        Self::BadInput(ErrorDetail::of(cause))
     }
 
     /// [`Self::Environment`].
     pub fn environment(cause: impl Into<Cause>) -> Self {
-        Self::Environment(Problem::of(cause))
+        Self::Environment(ErrorDetail::of(cause))
     }
 
     /// [`Self::Environment`], for a file or folder that cannot be written.
@@ -148,27 +148,27 @@ impl CommandError {
 
     /// [`Self::Setup`].
     pub fn setup(cause: impl Into<Cause>) -> Self {
-        Self::Setup(Problem::of(cause))
+        Self::Setup(ErrorDetail::of(cause))
     }
 
     /// [`Self::Cleanup`].
     pub fn cleanup(cause: impl Into<Cause>) -> Self {
-        Self::Cleanup(Problem::of(cause))
+        Self::Cleanup(ErrorDetail::of(cause))
     }
 
     /// [`Self::Inconclusive`].
     pub fn inconclusive(cause: impl Into<Cause>) -> Self {
-        Self::Inconclusive(Problem::of(cause))
+        Self::Inconclusive(ErrorDetail::of(cause))
     }
 
     /// [`Self::Failed`].
     pub fn failed(cause: impl Into<Cause>) -> Self {
-        Self::Failed(Problem::of(cause))
+        Self::Failed(ErrorDetail::of(cause))
     }
 
     /// [`Self::Bug`].
     pub fn bug(cause: impl Into<Cause>) -> Self {
-        Self::Bug(Problem::of(cause))
+        Self::Bug(ErrorDetail::of(cause))
     }
 
     /// [`Self::Invalid`].
@@ -193,7 +193,7 @@ impl CommandError {
     /// The remedy, if this is a single problem and has one.
     pub fn help(&self) -> Option<&str> {
         match self {
-            any_problem!(problem) => problem.help.as_deref(),
+            any_detail!(problem) => problem.help.as_deref(),
             _ => None,
         }
     }
@@ -221,8 +221,8 @@ impl CommandError {
         }
     }
 
-    fn edit(mut self, edit: impl FnOnce(&mut Problem)) -> Self {
-        if let any_problem!(problem) = &mut self {
+    fn edit(mut self, edit: impl FnOnce(&mut ErrorDetail)) -> Self {
+        if let any_detail!(problem) = &mut self {
             edit(problem);
         }
         self

@@ -29,7 +29,7 @@ use tally_base::Diagnostic;
 use tally_log::Format;
 use tally_secrets::gate::{self, Content};
 
-pub use error::{CommandError, Problem};
+pub use error::{CommandError, ErrorDetail};
 pub use exit::{Exit, table};
 pub use progress::Progress;
 pub use refusal::refuse;
