@@ -202,7 +202,7 @@ impl Behavior for ScenarioUsers<'_> {
         } = &mut self.users[user as usize];
         socket.end_iteration(session);
         let scenario = self.steps.scenario;
-        let versions = std::mem::take(&mut iteration.versions);
+        let versions = iteration.take_versions(self.steps);
         scenario
             .items
             .insert(first_turn.position.ordinal, first_turn.global_user, versions);

@@ -115,7 +115,19 @@ impl<'a> Evidence<'a> {
     /// What `version` does to its own claim, and whether that was rehearsed.
     fn flips(&self, version: usize) -> (Flips, bool) {
         let (mut flips, is_rehearsed) = self.flips_of_step(version);
-        if let Some(entry) = self.claims.entry(version) {
+        let Version {
+            step,
+            is_in_unfinished_loop,
+            ..
+        } = self.claims.versions[version];
+        let load = self.subject.load;
+        if load.is_in_conditional_loop(step) && !load.sets_compared_variable(step) {
+            // The service decides how many passes there are, so what the check wants is due only after the last.
+            let mut later = self.claims.of_item(version).filter(|later| *later > version);
+            if is_in_unfinished_loop || later.any(|later| self.claims.versions[later].step == step) {
+                flips.retain(|fact, _| !matches!(fact, Fact::Clause(_) | Fact::Holds));
+            }
+        } else if let Some(entry) = self.claims.entry(version) {
             let pass = self.claims.pass(version);
             flips.retain(|fact, value| entry.is_due(pass, *fact, *value));
         }

@@ -156,6 +156,11 @@ impl BoundLoad {
         (self.scenario.as_ref()).is_some_and(|scenario| scenario.steps[step].sets_compared_variable)
     }
 
+    pub(super) fn is_in_conditional_loop(&self, step: usize) -> bool {
+        let mut loops = self.scenario.iter().flat_map(|scenario| &scenario.program.loops);
+        loops.any(|spec| spec.has_condition() && spec.steps.contains(&step))
+    }
+
     pub(super) fn step_name(&self, step: usize) -> &str {
         (self.scenario.as_ref()).map_or("request", |scenario| &scenario.spec.steps[step].name)
     }

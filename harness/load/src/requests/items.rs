@@ -73,6 +73,9 @@ pub(crate) struct Version {
     pub(crate) is_acknowledged: bool,
     /// An attempt got no response, so it may take effect after later changes.
     pub(crate) may_be_late: bool,
+    /// Its step is in a loop with a condition, and the iteration ended before that was met. Only the service knows how many
+    /// passes were left.
+    pub(crate) is_in_unfinished_loop: bool,
     /// The user's session after the step.
     pub(crate) session: Session,
 }
@@ -86,6 +89,7 @@ impl Version {
             effect,
             is_acknowledged: true,
             may_be_late: false,
+            is_in_unfinished_loop: false,
             session,
         }
     }

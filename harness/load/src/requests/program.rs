@@ -48,6 +48,13 @@ pub(crate) struct Loop {
     pub(crate) until: Option<BoundCheck>,
 }
 
+impl Loop {
+    /// Whether a `while` or an `until` may end it.
+    pub(crate) const fn has_condition(&self) -> bool {
+        self.until.is_some() || self.as_long_as.is_some()
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Program {
     pub(crate) instructions: Vec<Instruction>,

@@ -119,11 +119,15 @@ impl Cursor {
         until.as_ref().or(as_long_as.as_ref()).map(BoundCheck::text)
     }
 
+    pub(super) const fn is_in_loop(&self) -> bool {
+        !self.running_loops.is_empty()
+    }
+
     /// Whether it is repeating a loop that waits for a condition.
     pub(super) fn is_polling(&self, steps: Steps<'_>) -> bool {
         self.running_loops.last().is_some_and(|running| {
             let spec = &steps.scenario.program.loops[running.index];
-            running.passes > 1 && (spec.until.is_some() || spec.as_long_as.is_some())
+            running.passes > 1 && spec.has_condition()
         })
     }
 

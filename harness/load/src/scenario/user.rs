@@ -63,12 +63,30 @@ pub(super) struct Iteration {
     /// Why Tally cannot go on.
     pub(super) stuck_reason: Option<String>,
     /// The requests that may have changed the iteration's item, for the read-back.
-    pub(super) versions: Vec<Version>,
+    versions: Vec<Version>,
 }
 
 impl Iteration {
     pub(super) fn step(&self, strand: usize) -> usize {
         self.strands[strand].into()
+    }
+
+    /// Takes the versions of an iteration that has ended, perhaps before a loop's condition was met.
+    pub(super) fn take_versions(&mut self, steps: Steps<'_>) -> Vec<Version> {
+        let mut versions = std::mem::take(&mut self.versions);
+        let is_cut_short = self.has_failed || self.cursor.as_ref().is_some_and(Cursor::is_in_loop);
+        let last_step = versions
+            .last()
+            .map(|version| version.step)
+            .filter(|_| is_cut_short);
+        for spec in &steps.scenario.program.loops {
+            if spec.has_condition() && last_step.is_some_and(|step| spec.steps.contains(&step)) {
+                for version in &mut versions {
+                    version.is_in_unfinished_loop |= spec.steps.contains(&version.step);
+                }
+            }
+        }
+        versions
     }
 
     fn assign_strands(&mut self, mut steps: Range<usize>) {
@@ -433,6 +451,7 @@ impl User {
             effect,
             is_acknowledged,
             may_be_late: !is_acknowledged || (done.may_repeat && was_retried),
+            is_in_unfinished_loop: false,
             session: self.session.clone(),
         });
     }

@@ -40,6 +40,8 @@ enum Flow {
     Counts {
         least: usize,
     },
+    /// Adds lines until the service says that the note is full. Those of the load hold more than those of the rehearsal.
+    Fills,
     /// Creates further notes, in a loop.
     CreatesMore,
     /// Creates a blue note after the red one, in a step of its own or as the second pass of one.
@@ -210,9 +212,11 @@ impl Shape {
             defect: random.random_bool(0.5).then_some(defect),
         };
         if shape.flow == Appends && shape.check == Check::Title && random.random() {
-            let flow = Flow::Counts {
-                least: random.random_range(2..=4),
-            };
+            let least = random.random_range(2..=4);
+            let flow = pick(
+                random,
+                &[Flow::Counts { least }, Flow::Counts { least }, Flow::Fills],
+            );
             return Self { flow, ..shape };
         }
         shape
@@ -256,6 +260,7 @@ impl Shape {
             Flow::Recolours => write("update/{{ key }}", ""),
             Flow::Appends => write("append/{{ key }}", "repeat = '1..3'"),
             Flow::Counts { .. } => write("append/{{ key }}", "repeat = 3"),
+            Flow::Fills => write("append/{{ key }}", "repeat = 9\nuntil = \"json('$.room') == 0\""),
             Flow::AppendsAndRemoves => {
                 write("append/{{ key }}", "repeat = '1..3'")
                     + &delete.replace("delete/{{ key }}", "remove/{{ key }}/{{ title }}")
@@ -271,6 +276,7 @@ impl Shape {
             Check::Title if let Flow::Counts { least } = self.flow => {
                 ("/note/{{ key }}", &*format!("json('$.count') >= {least}"))
             }
+            Check::Title if self.flow == Flow::Fills => ("/note/{{ key }}", "json('$.room') == 0"),
             Check::Title => (
                 "/note/{{ key }}",
                 "json('$.lines[*]') contains title && json('$.colour') == colour",
@@ -296,7 +302,8 @@ impl Shape {
         let has_marks = has_marks || matches!((self.title, self.check), (Title::NumberedId, Check::Title));
         let sees_all = !matches!((self.flow, self.check), (Flow::AppendsAndRemoves, Check::Status));
         // The check misses the last passes, or the crash may come before the one that it sees.
-        let misses_passes = matches!(self.flow, Flow::Counts { least } if least < 4 || self.has_victim);
+        let misses_passes = matches!(self.flow, Flow::Counts { least } if least < 4 || self.has_victim)
+            || (matches!(self.flow, Flow::Fills) && self.has_victim);
         has_marks
             && !misses_passes
             && sees_all
@@ -316,6 +323,13 @@ struct Note {
     promised: Content,
     /// What it may also be, after a request without a response.
     possible: Option<Content>,
+}
+
+impl Note {
+    /// How many more lines fit.
+    const fn room(&self, lines: &[String]) -> usize {
+        (if self.is_of_load { 5_usize } else { 3 }).saturating_sub(lines.len())
+    }
 }
 
 #[derive(Debug, Default)]
@@ -493,6 +507,10 @@ impl<'a> Notes<'a> {
                     Some((lines, _)) if matches!(self.shape.flow, Flow::Counts { .. }) => {
                         (200, json!({ "first": lines[0], "count": lines.len() }))
                     }
+                    Some((lines, _)) if self.shape.flow == Flow::Fills => {
+                        let room = state.find(key).map(|index| state.notes[index].room(lines));
+                        (200, json!({ "first": lines[0], "room": room }))
+                    }
                     Some((lines, colour)) => (200, json!({ "lines": lines, "colour": colour })),
                     None if state.defect == Some(Defect::AnswersAnything) && state.crashed.is_some() => {
                         (200, json!({ "page": "home" }))
@@ -546,6 +564,10 @@ impl<'a> Notes<'a> {
             note.promised.clone_from(&content);
         }
         let key = note.key.clone();
+        let mut reply = acknowledgement(&key);
+        if self.shape.flow == Flow::Fills {
+            reply["room"] = json!(content.as_ref().map(|(lines, _)| note.room(lines)));
+        }
         if let (Some(Defect::RemovesMore { takes_note }), "remove", Some(_)) =
             (state.defect, path[0], state.load_requests)
         {
@@ -565,7 +587,7 @@ impl<'a> Notes<'a> {
             }
             state.store(index, content);
         }
-        (200, acknowledgement(&key))
+        (200, reply)
     }
 
     /// Runs the experiment as the trial with this `tag`.
