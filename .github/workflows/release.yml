@@ -38,7 +38,7 @@ jobs:
       - name: Install the compilers of the interpreters
         run: |
           apt-get update -qq
-          apt-get install -qq -y --no-install-recommends clang lld llvm wasi-libc libclang-rt-14-dev-wasm32 esbuild npm
+          apt-get install -qq -y --no-install-recommends clang-19 lld-19 llvm-19 libclang-rt-19-dev-wasm32 esbuild npm python3-pip
       - name: Build the archive and the image
         # The build records the commit, and the checkout belongs to another user than the container's.
         run: |

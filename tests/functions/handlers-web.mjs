@@ -24,7 +24,57 @@ async function signatures(hash, secret) {
 
 const describe = async (message) => [message.status ?? message.method, [...message.headers], await message.text()];
 
+const fields = (form) => Promise.all(Array.from(form, async ([name, value]) => [name, value instanceof File ? [value.name, value.type, await value.text()] : value]));
+const parseForm = (body, type = "multipart/form-data; boundary=b") => new Response(body, { headers: { "content-type": type } }).formData().then(fields);
+const streamOf = (...chunks) => ReadableStream.from(chunks);
+
+function filledForm() {
+  const form = new FormData();
+  for (const name of ["a", "b", "a", "gone", 'q"\n']) form.append(name, "1\n2");
+  form.append("blob", new Blob(["\r\n--"]));
+  form.append("file", new File([bytes(65)], 'é"; x=\\.txt', { type: "Text/CSV" }));
+  form.append("renamed", new File([], "old"), "new");
+  form.set("a", 3);
+  form.delete("gone");
+  return form;
+}
+
 const cases = [
+  () => fields(filledForm()),
+  () => new Response(filledForm()).formData().then(fields),
+  () => parseForm('--b\r\ncontent-disposition: form-data; name="a"; filename=""\r\n\r\n\r\n--b--', 'multipart/form-data; boundary="b"'),
+  () => parseForm("--b--\r\n"),
+  () => parseForm(""),
+  () => parseForm("--b\r\n\r\nnameless\r\n--b--"),
+  () => parseForm('--b\r\nContent-Disposition: form-data; name="a"\r\n\r\ncut'),
+  () => parseForm("a=1", "text/plain"),
+  () => parseForm("a=1&b&a=%zz+", "application/x-www-form-urlencoded"),
+  () => describe(new Response(new Blob(["é", bytes(1, 65, 2).subarray(1, 2), new Blob([7])], { type: "A/B" }))),
+  () => Promise.all([[1], [-2], [1, -1], [3, 1]].map((range) => new Blob(["abcd"]).slice(...range).text())),
+  () => new Blob("text"),
+  () => describe(new Response(streamOf(bytes(65), bytes(), bytes(66)))),
+  () => new Response(streamOf("text")).text(),
+  () => new Response(new ReadableStream({ pull: (controller) => controller.error(new RangeError()) })).text(),
+  () => [new Response(streamOf(bytes(65))), new Response("B")].map((original) => [original.clone(), original]).flat().reduce(
+    async (texts, response) => [...(await texts), response.bodyUsed, await response.text(), response.bodyUsed], []),
+  async () => {
+    const response = new Response("abc");
+    const reader = response.body.getReader({ mode: "byob" });
+    const read = () => reader.read(new Uint8Array(2)).then(({ value, done }) => [[...value], done]);
+    return [response.bodyUsed, await read(), await read(), await read(), response.bodyUsed];
+  },
+  () => Array.fromAsync(streamOf(bytes(0xe2, 0x82), bytes(0xac, 0xe2)).pipeThrough(new TextDecoderStream())),
+  () => new Response(streamOf("a\ud83d", "\ude00\ud83d").pipeThrough(new TextEncoderStream())).arrayBuffer().then(list),
+  () => new Blob(["a"]).stream().pipeTo(new WritableStream(), { signal: AbortSignal.abort() }),
+  () => {
+    const [controller, seen] = [new AbortController(), []];
+    const { signal } = new Request("http://example.com/", { signal: controller.signal });
+    signal.onabort = (event) => seen.push(event.type, signal.reason);
+    controller.abort("first");
+    controller.abort("second");
+    return seen;
+  },
+  () => Response.redirect("http://example.com/", 200),
   () => [...new TextEncoder().encode("aé€😀\ud800")],
   () => ["a€", "😀😀"].map((text) => new TextEncoder().encodeInto(text, new Uint8Array(5))).map(({ read, written }) => [read, written]),
   () => new TextDecoder().decode(bytes(0xef, 0xbb, 0xbf, 0x80, 65, 0xe2, 0x82, 66, 0xed, 0xa0, 0x80, 0xc0, 0xaf, 0xf4, 0x90, 0, 0xf0, 0x9f)),

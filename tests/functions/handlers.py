@@ -1,15 +1,18 @@
 #!/usr/bin/env python3
 """Handlers in JavaScript and Python on a local platform with PBFT:  tests/functions/handlers.py TALLY [ARGUMENT OF unittest]...
 
-Needs the interpreters, pip and npm.
+Needs the interpreters, pip and npm. It installs the peers with which it compares, functions-framework and workerd.
 """
 
+import base64
+import contextlib
 import hashlib
 import hmac
 import http.client
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -46,12 +49,11 @@ def calc(*arguments, succeeds=True):
     return run(TALLY, "calc", f"f({', '.join(map(json.dumps, arguments))})", "--wait", "120", succeeds=succeeds)
 
 
-def request(method, path, body=None, headers=None):
-    connection = http.client.HTTPConnection(gateway, timeout=120)
-    connection.request(method, path, body, headers or {})
-    response = connection.getresponse()
-    response.body = response.read()
-    connection.close()
+def request(method, path, body=None, headers=None, server=None):
+    with contextlib.closing(http.client.HTTPConnection(server or gateway, timeout=120)) as connection:
+        connection.request(method, path, body, headers or {})
+        response = connection.getresponse()
+        response.body = response.read()
     return response
 
 
@@ -220,6 +222,11 @@ export default (how) => {
         ("module.exports = () => 1;", "export default"),
         ("export const x = 1;", "no handler"),
         ("export default { fetch() {} };", "--http"),
+        ('addEventListener("fetch", () => {});', "main.js:1", "export default"),
+        ('import { Buffer } from "node:buffer";', "main.js:1", "fromBase64"),
+        ('import { DurableObject } from "cloudflare:workers";', "Cloudflare's modules are not available"),
+        ("new HTMLRewriter();", "Tally does not have it"),
+        ("await crypto.subtle.generateKey();", "only digests and HMAC"),
     )
     varying = """export default async () => {
   await new Promise((resolve) => setTimeout(resolve, 10));
@@ -254,9 +261,14 @@ export default (how) => {
                 self.assertEqual([pair for pair in pairs if pair[0] != pair[1]], [])
 
     def test_the_headers_of_a_response_describe_its_bytes(self):
-        self.deploy('export default () => new Response("hello", { headers: { "content-length": "99", "content-encoding": "gzip" } });', "--http")
-        response = request("GET", "/fn/f")
-        self.assertEqual((response.status, response.body, response.headers["Content-Encoding"]), (200, b"hello", None))
+        source = """export default ({ url, headers }) => Response.json("hello", {
+  headers: { "content-length": "99", "content-encoding": "gzip", "x-url": url }, encodeBody: headers.get("x-encode"),
+});"""
+        self.deploy(source, "--http")
+        for mode, encoding in (("automatic", None), ("manual", "gzip")):
+            response = request("GET", "/fn/f", headers={"X-Encode": mode, "X-Forwarded-Proto": "https"})
+            self.assertEqual((response.status, response.body, response.headers["Content-Encoding"]), (200, b'"hello"', encoding))
+            self.assertEqual(response.headers["X-Url"], f"https://{gateway}/fn/f")
 
 
 class Python(BothLanguages, InNewDirectory):
@@ -294,6 +306,8 @@ def handler(how):
         ("file = open(__file__)\nhandler = print", "leaves", "main.py open"),
         ("x = 1", "no handler"),
         ("def app(environ, start_response): pass", "--http"),
+        ("import functions_framework as f\n@f.cloud_event\ndef a(event): pass", "no events"),
+        ("import functions_framework as f\n@f.http\ndef a(request): pass\n@f.http\ndef b(request): pass", "a, b", "handler = a"),
     )
     varying = """
 import asyncio, random, time, uuid
@@ -322,9 +336,28 @@ def handler(_):
         exec(source, native)  # noqa: S102
         self.assertEqual(json.loads(calc("a")), native["handler"]("a"))
 
-    def test_a_flask_application_serves(self):
+    def test_a_handler_may_do_what_flask_would_refuse(self):
+        source = """def handler(request):
+    if request.path == "/nothing":
+        return None
+    if request.path == "/number":
+        return 1.5, 201
+    return [request.url, request.stream.read().decode(), request.form.to_dict(), request.json, request.data.decode()]
+"""
+        self.deploy(source, "--http")
+        response = request("POST", "/fn/f?a=b", "[1]", {"Content-Type": "application/x-www-form-urlencoded"})
+        self.assertEqual(json.loads(response.body), [f"http://{gateway}/fn/f?a=b", "[1]", {"[1]": ""}, [1], "[1]"])
+        self.assertEqual(request("POST", "/fn/f", "[").status, 400)
+        response = request("GET", "/fn/f/number")
+        self.assertEqual((response.status, json.loads(response.body)), (201, 1.5))
+        self.assertEqual(request("GET", "/fn/f/nothing").status, 502)
+        self.assertIn("returned no body", run(TALLY, "functions", "--log", "f"))
+
+    def test_a_flask_application_serves_with_the_version_that_it_brings(self):
         run("pip", "install", "--quiet", "--target", "site", "flask==3.1.0")
         source = """
+import flask
+assert flask.__file__.startswith("/app/")
 from flask import Flask, request, url_for
 app = Flask(__name__)
 @app.post("/users/<name>")
@@ -335,6 +368,181 @@ def user(name):
         response = request("POST", "/fn/f/users/Zo%C3%AB", '{"age": 3}', {"Content-Type": "application/json"})
         self.assertEqual((response.status, json.loads(response.body)), (201, {"name": "Zoë", "age": 3, "url": "/fn/f/users/Zo%C3%AB"}))
         self.assertEqual(request("GET", "/fn/f/other").status, 404)
+
+
+def multipart(*parts):
+    """The body and the headers of a form. A part is the parameters of its disposition, and its content."""
+    body = "".join(f"--edge\r\nContent-Disposition: form-data; {part}\r\n\r\n{content}\r\n" for part, content in parts)
+    return f"{body}--edge--\r\n".encode(), {"Content-Type": "multipart/form-data; boundary=edge"}
+
+
+SECRET = "sesame"
+JSON = {"Content-Type": "application/json"}
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+PASSWORD = {"Authorization": f"Basic {base64.b64encode(f'ann:{SECRET}'.encode()).decode()}"}
+EVENTS = b'{"events": ["push", "tag"]}'
+SIGNED = {**JSON, "X-Signature": hmac.new(SECRET.encode(), EVENTS, "sha256").hexdigest()}
+UPLOAD = multipart(
+    ('name="table"; filename="../d\u00e9j\u00e0 vu.csv"\r\nContent-Type: text/csv', "1,2\r\n3,4"),
+    ('name="title"', "\u00c9t\u00e9\r\n--edg"),
+    ('name="table"; filename="large.csv"\r\nContent-Type: text/csv', "10,20\n" * 12_000),
+)
+
+
+class Tutorials:
+    """Sends requests to a handler of handlers-tutorials, in Tally and in the peer for which it is written. A subclass starts the peer."""
+
+    # They describe the server or the connection.
+    OWN_HEADERS = ("connection", "content-length", "date", "server", "tally-", "transfer-encoding", "x-content-type-options")
+
+    def summary(self, response):
+        headers = [(name.lower(), value) for name, value in response.getheaders() if not name.lower().startswith(self.OWN_HEADERS)]
+        return response.status, sorted(headers), response.body
+
+    def compare(self, file, *exchanges):
+        """An exchange is the expected status, then the arguments of `request`."""
+        deploy(file, (ROOT / "tests/functions/handlers-tutorials" / file).read_text(), "--http", "--env", f"SECRET={SECRET}")
+        with socket.create_server(("127.0.0.1", 0)) as probe:
+            port = probe.getsockname()[1]
+        with open("peer.log", "w") as log:
+            peer = self.enterContext(subprocess.Popen(self.peer(file, port), stdout=log, stderr=log))
+        self.addCleanup(peer.terminate)
+        deadline = time.monotonic() + 60
+        while True:
+            with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)):
+                break
+            self.assertTrue(peer.poll() is None and time.monotonic() < deadline, Path("peer.log").read_text())
+            time.sleep(0.05)
+
+        for status, method, path, *rest in exchanges:
+            with self.subTest(f"{method} {path} {status}"):
+                expected = request(method, self.peer_prefix + path, *rest, server=f"127.0.0.1:{port}")
+                self.assertEqual(expected.status, status, expected.body)
+                self.assertEqual(self.summary(request(method, f"/fn/f{path}", *rest)), self.summary(expected))
+
+
+class FunctionsFramework(Tutorials, InNewDirectory):
+    peer_prefix = ""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.packages = cls.enterClassContext(tempfile.TemporaryDirectory())
+        # The versions that Tally has, since another Werkzeug could word an error differently.
+        pins = re.findall(r"^\S+==\S+", (ROOT / "platform/interpreters/python/requirements.txt").read_text(), re.MULTILINE)
+        run(sys.executable, "-m", "pip", "install", "--quiet", "--no-compile", "--target", cls.packages, *pins)
+
+    def peer(self, file, port):
+        target = re.search(r"\.http\ndef (\w+)", Path(file).read_text())[1]
+        options = [f"--source={file}", f"--target={target}", "--host=127.0.0.1", f"--port={port}"]
+        return ["env", f"PYTHONPATH={self.packages}", f"SECRET={SECRET}", sys.executable, "-m", "functions_framework", *options]
+
+    def test_greet(self):
+        self.compare(
+            "greet.py",
+            (200, "GET", "/"),
+            (200, "GET", "/?name=%3Cb%3EZo%C3%AB"),
+            (200, "POST", "/", '{"name": "Ann"}', JSON),
+            (200, "POST", "/", "{", JSON),
+            (200, "POST", "/", "name=Bob+B", FORM),
+            (200, "POST", "/", "Cy", {"Content-Type": "text/plain"}),
+        )
+
+    def test_catalog(self):
+        self.compare(
+            "catalog.py",
+            (200, "GET", "/?page=2&tag=a&tag=b"),
+            (200, "GET", "/?page=two"),
+            (200, "HEAD", "/"),
+            (200, "GET", "/search?title=3"),
+            (400, "GET", "/search"),
+            (404, "GET", "/attic"),
+            (204, "OPTIONS", "/"),
+            (201, "POST", "/", '{"title": "\\u00c9"}', JSON),
+            (400, "POST", "/", "{", JSON),
+            (405, "DELETE", "/"),
+        )
+
+    def test_upload(self):
+        self.compare("upload.py", (200, "POST", "/", *UPLOAD), (400, "POST", "/", "title=a", FORM))
+
+    def test_visits(self):
+        self.compare(
+            "visits.py",
+            (401, "GET", "/"),
+            (200, "GET", "/", None, PASSWORD),
+            (200, "GET", "/", None, {**PASSWORD, "Cookie": "theme=dark; visits=2", "Accept-Language": "de, fr;q=0.8, en;q=0.5"}),
+            (200, "GET", "/reset"),
+            (303, "GET", "/leave"),
+        )
+
+    def test_webhook(self):
+        self.compare(
+            "webhook.py",
+            (200, "POST", "/", EVENTS, SIGNED),
+            (200, "POST", "/", EVENTS, {**SIGNED, "X-Forwarded-Proto": "https"}),
+            (403, "POST", "/", b"{}", SIGNED),
+        )
+
+
+class Workerd(Tutorials, InNewDirectory):
+    peer_prefix = "/fn/f"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.packages = cls.enterClassContext(tempfile.TemporaryDirectory())
+        run("npm", "install", "--silent", "--no-audit", "--prefix", cls.packages, "workerd@1.20270101.1")
+
+    def peer(self, file, port):
+        configuration = f"""using Workerd = import "/workerd/workerd.capnp";
+const config :Workerd.Config = (
+  services = [(name = "f", worker = (
+    modules = [(name = "f", esModule = embed "{file}")], bindings = [(name = "SECRET", text = "{SECRET}")], compatibilityDate = "2027-01-01"))],
+  sockets = [(name = "http", address = "127.0.0.1:{port}", http = (), service = "f")]);
+"""
+        write("peer.capnp", configuration)
+        # The package's own command is a script, which would not pass a signal on.
+        (binary,) = Path(self.packages).glob("node_modules/@cloudflare/workerd-*/bin/workerd")
+        return [binary, "serve", "peer.capnp"]
+
+    def test_echo(self):
+        self.compare(
+            "echo.js",
+            (200, "GET", "/"),
+            (200, "POST", "/", EVENTS, JSON),
+            (400, "POST", "/", "{", JSON),
+            (200, "POST", "/", "a=1&b=%C3%BC+x&a=2", FORM),
+            (200, "POST", "/", *UPLOAD),
+            (400, "POST", "/", UPLOAD[0][:100], UPLOAD[1]),
+            (200, "POST", "/", "plain text"),
+        )
+
+    def test_links(self):
+        self.compare(
+            "links.js",
+            (301, "GET", "/docs"),
+            (301, "GET", "/shop", None, {"Origin": "https://example.net"}),
+            (404, "GET", "/blog", None, {"Cookie": "seen=1; last=news"}),
+            (404, "HEAD", "/blog"),
+            (200, "GET", "/?check=http://EXAMPLE.com:80/a"),
+            (200, "GET", "/?check=nonsense"),
+            (204, "OPTIONS", "/"),
+        )
+
+    def test_guard(self):
+        self.compare(
+            "guard.js",
+            (401, "GET", "/"),
+            (401, "GET", "/", None, {"Authorization": f"Basic {base64.b64encode(b'ann:sesamo').decode()}"}),
+            (200, "GET", "/", None, PASSWORD),
+            (200, "POST", "/", EVENTS, SIGNED),
+            (403, "POST", "/", b"{}", SIGNED),
+        )
+
+    def test_shout(self):
+        self.compare("shout.js", (200, "GET", "/"), (200, "POST", "/", "stra\u00dfe \U0001f600 ".encode() * 9000))
+
+    def test_jobs(self):
+        self.compare("jobs.js", (200, "GET", "/?step=1&step=2"), (408, "GET", "/?step=1&step=60000"), (408, "GET", "/?" + "step=1&" * 5))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,8 @@
 // A Request from CGI's variables, and a Response as CGI's output.
-import { Request, Response } from "./fetch.js";
+import { ReadableStream } from "web-streams-polyfill";
+
+import { contentOf, Request, Response } from "./fetch.js";
+import { Blob, FormData } from "./forms.js";
 import { host } from "./native.js";
 import { encode, isBinary } from "./text.js";
 
@@ -16,7 +19,9 @@ export function readEnvironment() {
 export function readRequest(variables) {
   const environment = readEnvironment();
   const body = host.input();
-  const url = `http://${environment.HTTP_HOST || "localhost"}${environment.REQUEST_URI}`;
+  // The gateway has no TLS, so only a proxy before it knows.
+  const scheme = environment.HTTP_X_FORWARDED_PROTO?.split(",")[0].trim().toLowerCase() === "https" ? "https" : "http";
+  const url = `${scheme}://${environment.HTTP_HOST || "localhost"}${environment.REQUEST_URI}`;
   const request = new Request(url, { method: environment.REQUEST_METHOD, body: body.byteLength ? body : null });
   for (const name in environment) {
     if (name.startsWith("HTTP_") && !(name in variables)) request.headers.set(name.slice(5).replaceAll("_", "-"), environment[name]);
@@ -27,15 +32,22 @@ export function readRequest(variables) {
 function toResponse(result, entry) {
   if (result instanceof Response) return result;
   if (result === undefined) throw new TypeError(`the handler of ${entry} returned nothing; return a Response`);
-  return typeof result === "string" || isBinary(result) ? new Response(result) : Response.json(result);
+  const isBody = typeof result === "string" || isBinary(result) || [Blob, FormData, ReadableStream].some((type) => result instanceof type);
+  return isBody ? new Response(result) : Response.json(result);
 }
 
-export function writeResponse(result, entry) {
-  const { status, headers, body } = toResponse(result, entry);
-  let head = `Status: ${status}\r\n`;
-  // As in Workers, the runtime says how long a body is. Workers would also compress text that is labelled so; here it is sent as it is.
-  const isIgnored = (name) => name === "status" || (name === "content-length" && body) || (name === "content-encoding" && body?.isText);
-  for (const [name, value] of headers) if (!isIgnored(name)) head += `${name}: ${value}\r\n`;
+/** Workers compresses a body that is labelled so, unless `encodeBody` says that it already is. Here it is sent without the label. */
+const isFalseLabel = (response, value) => response.encodeBody !== "manual" && (value === "gzip" || value === "br");
+
+export async function writeResponse(result, entry) {
+  const response = toResponse(result, entry);
+  const body = await contentOf(response);
+  let head = `Status: ${response.status}\r\n`;
+  for (const [name, value] of response.headers) {
+    // As in Workers, the runtime says how long a body is.
+    const isIgnored = name === "status" || (name === "content-length" && body) || (name === "content-encoding" && isFalseLabel(response, value));
+    if (!isIgnored) head += `${name}: ${value}\r\n`;
+  }
   host.output(encode(`${head}\r\n`));
-  if (body) host.output(body.bytes);
+  if (body) host.output(body);
 }

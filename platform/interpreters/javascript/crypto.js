@@ -45,12 +45,23 @@ const subtle = {
   sign: async (algorithm, key, data) => hmac("sign", algorithm, key, data),
 
   async verify(algorithm, key, signature, data) {
-    const expected = new Uint8Array(hmac("verify", algorithm, key, data));
-    const given = bytesOf(signature);
-    // It takes the same time wherever they differ.
-    return expected.reduce((difference, byte, index) => difference | (byte ^ given[index]), given.length ^ expected.length) === 0;
+    const expected = hmac("verify", algorithm, key, data);
+    return expected.byteLength === bytesOf(signature).length && subtle.timingSafeEqual(expected, signature);
+  },
+
+  /** An extension of Workers. It takes the same time wherever they differ. */
+  timingSafeEqual(first, second) {
+    const [a, b] = [bytesOf(first), bytesOf(second)];
+    if (a.length !== b.length) throw new TypeError("timingSafeEqual needs two buffers of the same length");
+    return a.reduce((difference, byte, index) => difference | (byte ^ b[index]), 0) === 0;
   },
 };
+
+for (const name of ["decrypt", "deriveBits", "deriveKey", "encrypt", "exportKey", "generateKey", "unwrapKey", "wrapKey"]) {
+  subtle[name] = async () => {
+    throw new DOMException(`crypto.subtle.${name} is not supported, only digests and HMAC with imported keys`, "NotSupportedError");
+  };
+}
 
 export const crypto = {
   subtle,

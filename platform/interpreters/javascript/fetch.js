@@ -1,4 +1,9 @@
-// Headers, Request and Response of the Fetch Standard. A body is never a stream, so it can be read more than once.
+// Headers, Request and Response of the Fetch Standard. Unlike there, a body can be read more than once.
+import { ReadableStream } from "web-streams-polyfill";
+
+import { AbortSignal } from "./abort.js";
+import { Blob, bytesOfBlob, decodeForm, encodeMultipart, FormData } from "./forms.js";
+import { bytesBehind, readAll, streamOf } from "./streams.js";
 import { bytesOf, encode, isBinary, TextDecoder } from "./text.js";
 
 const TOKEN = /^[\w!#$%&'*+.^`|~-]+$/;
@@ -72,73 +77,104 @@ export class Headers {
   }
 }
 
-/** What `body` gives in place of a stream. It can be passed on to a new message, or read with `for await`. */
-class Content {
-  constructor(bytes, isText = false) {
-    this.bytes = bytes;
-    this.isText = isText;
-  }
-
-  async *[Symbol.asyncIterator]() {
-    yield this.bytes.slice();
-  }
-
-  // Routers cancel the body of a response to HEAD.
-  async cancel() {}
-}
+/** A message's body as bytes, or null. It is a promise only if a stream must be read. */
+export let contentOf;
 
 class Message {
-  body = null;
-  bodyUsed = false;
+  /** Null, bytes, or a stream that has not been read to its end. */
+  #content = null;
+  #stream = null;
+  #wasRead = false;
 
+  static {
+    contentOf = (message) => message.#read();
+  }
+
+  /** `body` may be another message, which keeps its own. */
   constructor(body, headers) {
     this.headers = new Headers(headers);
     if (body == null) return;
-    if (body instanceof Content) this.body = body;
-    else if (isBinary(body)) this.body = new Content(bytesOf(body).slice());
+    if (body instanceof FormData) body = encodeMultipart(body);
+    let type;
+    if (body instanceof Message) this.#content = body.#share();
+    else if (body instanceof ReadableStream) this.#content = bytesBehind(body) ?? body;
+    else if (body instanceof Blob) [this.#content, type] = [bytesOfBlob(body), body.type];
+    else if (isBinary(body)) this.#content = bytesOf(body).slice();
     else {
-      this.body = new Content(encode(String(body)), true);
-      const type = body instanceof URLSearchParams ? "application/x-www-form-urlencoded" : "text/plain";
-      if (!this.headers.has("content-type")) this.headers.set("content-type", `${type};charset=UTF-8`);
+      this.#content = encode(String(body));
+      type = `${body instanceof URLSearchParams ? "application/x-www-form-urlencoded" : "text/plain"};charset=UTF-8`;
     }
+    if (type && !this.headers.has("content-type")) this.headers.set("content-type", type);
+  }
+
+  #share() {
+    if (!(this.#content instanceof ReadableStream)) return this.#content;
+    const [own, other] = this.#content.tee();
+    this.#content = own;
+    return other;
   }
 
   #read() {
-    this.bodyUsed = this.body !== null;
-    return this.body?.bytes ?? new Uint8Array();
+    this.#wasRead = true;
+    if (!(this.#content instanceof ReadableStream)) return this.#content;
+    return readAll(this.#content).then((bytes) => (this.#content = bytes));
+  }
+
+  /** It does not wait unless it must, so that the stack of an error still has the handler's line. */
+  #convert(convert) {
+    const content = this.#read() ?? new Uint8Array();
+    return content instanceof Promise ? content.then(convert) : convert(content);
+  }
+
+  get body() {
+    return this.#content instanceof Uint8Array ? (this.#stream ??= streamOf(this.#content)) : this.#content;
+  }
+
+  get bodyUsed() {
+    // The Streams Standard has this flag, but no way to read it.
+    return this.#content !== null && (this.#wasRead || (this.#stream ?? this.#content)._disturbed === true);
   }
 
   async bytes() {
-    return this.#read().slice();
+    return this.#convert((bytes) => bytes.slice());
   }
 
   async arrayBuffer() {
-    return this.#read().slice().buffer;
+    return this.#convert((bytes) => bytes.slice().buffer);
+  }
+
+  async blob() {
+    return this.#convert((bytes) => new Blob([bytes], { type: this.headers.get("content-type") }));
   }
 
   async text() {
-    return new TextDecoder().decode(this.#read());
+    return this.#convert((bytes) => new TextDecoder().decode(bytes));
   }
 
-  // It does not wait for `text`, so that the stack of a syntax error still has the handler's line.
   async json() {
-    return JSON.parse(new TextDecoder().decode(this.#read()));
+    return this.#convert((bytes) => JSON.parse(new TextDecoder().decode(bytes)));
   }
 
   async formData() {
-    if (!/^application\/x-www-form-urlencoded/i.test(this.headers.get("content-type"))) {
-      throw new TypeError("formData supports only application/x-www-form-urlencoded");
-    }
-    return new URLSearchParams(await this.text());
+    return this.#convert((bytes) => decodeForm(bytes, this.headers.get("content-type")));
   }
 }
 
 export class Request extends Message {
-  constructor(input, init = {}) {
-    const original = input instanceof Request ? input : { url: String(input), method: "GET" };
-    super(init.body ?? original.body, init.headers ?? original.headers);
-    this.url = original.url;
-    this.method = (init.method ?? original.method).toUpperCase();
+  #signal;
+
+  constructor(input, init) {
+    const original = input instanceof Request ? input : null;
+    super(init?.body ?? original, init?.headers ?? original?.headers);
+    this.url = original?.url ?? String(input);
+    this.method = (init?.method ?? original?.method ?? "GET").toUpperCase();
+    this.redirect = init?.redirect ?? original?.redirect ?? "follow";
+    this.#signal = init?.signal ?? original?.#signal;
+  }
+
+  /** A client that leaves aborts nothing, because replicas would notice it at different times. */
+  get signal() {
+    return (this.#signal ??= new AbortSignal());
   }
 
   clone() {
@@ -146,11 +182,14 @@ export class Request extends Message {
   }
 }
 
+const REDIRECTS = [301, 302, 303, 307, 308];
+
 export class Response extends Message {
   constructor(body, init) {
     super(body, init?.headers);
     this.status = Number(init?.status ?? 200);
     this.statusText = init?.statusText ?? "";
+    this.encodeBody = init?.encodeBody ?? "automatic";
     if (!Number.isInteger(this.status) || this.status < 200 || this.status > 599) {
       throw new RangeError(`the status must be from 200 to 599, not ${init.status}`);
     }
@@ -161,19 +200,20 @@ export class Response extends Message {
   }
 
   clone() {
-    return new Response(this.body, this);
+    return new Response(this, this);
   }
 
   static json(value, init) {
     const text = JSON.stringify(value);
     if (text === undefined) throw new TypeError(`${typeof value} cannot be written as JSON`);
-    const response = new Response(new Content(encode(text)), init);
+    const response = new Response(encode(text), init);
     if (!response.headers.has("content-type")) response.headers.set("content-type", "application/json");
     return response;
   }
 
   static redirect(location, status = 302) {
-    return new Response(null, { status, headers: { location } });
+    if (!REDIRECTS.includes(Number(status))) throw new RangeError(`a redirect has the status ${REDIRECTS.join(", ")}, not ${status}`);
+    return new Response(null, { status, headers: { location: URL.parse(location) ?? location } });
   }
 }
 

@@ -1,5 +1,6 @@
 // The native functions of runtime.js. Bytes come as a Uint8Array, and go back as an ArrayBuffer.
 
+#define _GNU_SOURCE
 #include "host.h"
 
 #include <bearssl.h>
@@ -188,6 +189,18 @@ NATIVE(host_decode) {
     return text;
 }
 
+// find(bytes, part, start): where the part next occurs, or -1.
+NATIVE(host_find) {
+    uint32_t start;
+    size_t length, part_length;
+    if (JS_ToUint32(ctx, &start, argv[2])) return JS_EXCEPTION;
+    uint8_t *bytes = bytes_of(ctx, argv[0], &length);
+    uint8_t *part = bytes ? bytes_of(ctx, argv[1], &part_length) : NULL;
+    if (!part) return JS_EXCEPTION;
+    uint8_t *found = start <= length ? memmem(bytes + start, length - start, part, part_length) : NULL;
+    return JS_NewInt32(ctx, found ? found - bytes : -1);
+}
+
 // hash(index, data, key): a digest, or with a key an HMAC. The index is that of HASHES in crypto.js.
 NATIVE(host_hash) {
     static const br_hash_class *const hashes[] = {&br_md5_vtable, &br_sha1_vtable, &br_sha256_vtable, &br_sha384_vtable, &br_sha512_vtable};
@@ -234,6 +247,7 @@ static const JSCFunctionListEntry functions[] = {
     JS_CFUNC_DEF("fillRandomly", 1, host_fill_randomly),
     JS_CFUNC_DEF("encode", 1, host_encode),
     JS_CFUNC_DEF("decode", 2, host_decode),
+    JS_CFUNC_DEF("find", 3, host_find),
     JS_CFUNC_DEF("hash", 3, host_hash),
 };
 

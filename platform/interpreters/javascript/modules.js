@@ -25,7 +25,11 @@ function notFound(importer, specifier, advice) {
 
 export function resolve(importer, specifier) {
   if (specifier.startsWith("node:")) {
-    throw notFound(importer, specifier, "Node's modules are not available. For hashes and random numbers, use the global `crypto`.");
+    const advice = "Use the global `crypto` for hashes and random numbers, and `Uint8Array.fromBase64` or `toHex` in place of a Buffer.";
+    throw notFound(importer, specifier, `Node's modules are not available. ${advice}`);
+  }
+  if (specifier.startsWith("cloudflare:")) {
+    throw notFound(importer, specifier, "Cloudflare's modules are not available. Write `export default { fetch(request, env) { ... } }`.");
   }
   if (!/^\.\.?\//.test(specifier)) {
     const advice = "Only the named file or directory is deployed, and neither packages nor Node's modules are looked up. Bundle a package";

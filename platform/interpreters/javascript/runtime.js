@@ -4,18 +4,24 @@ import { host } from "./native.js";
 import "core-js/modules/web.structured-clone.js";
 import "core-js/modules/web.url.js";
 import "core-js/modules/web.url.can-parse.js";
+import "core-js/modules/web.url.parse.js";
 import "core-js/modules/web.url.to-json.js";
 import "core-js/modules/web.url-search-params.js";
 import "core-js/modules/web.url-search-params.delete.js";
 import "core-js/modules/web.url-search-params.has.js";
 import "core-js/modules/web.url-search-params.size.js";
+import { Event, EventTarget } from "event-target-shim";
+import * as streams from "web-streams-polyfill";
 
+import { AbortController, AbortSignal } from "./abort.js";
 import { readEnvironment, readRequest, writeResponse } from "./cgi.js";
 import { console, framesOf, inspect } from "./console.js";
 import { crypto, CryptoKey } from "./crypto.js";
 import { fetch, Headers, Request, Response } from "./fetch.js";
+import { Blob, File, FormData } from "./forms.js";
 import "./locale.js";
 import { resolve, source } from "./modules.js";
+import { TextDecoderStream, TextEncoderStream } from "./streams.js";
 import { encode, TextDecoder, TextEncoder } from "./text.js";
 import { clearTimeout, clearTimers, runNextTimer, setInterval, setTimeout } from "./timers.js";
 
@@ -34,12 +40,24 @@ Math.random = host.random;
 // The frames of this file count too, and could crowd out the handler's.
 Error.stackTraceLimit = Infinity;
 Object.assign(globalThis, { console, crypto, CryptoKey, fetch, Headers, Request, Response, TextDecoder, TextEncoder });
+Object.assign(globalThis, { AbortController, AbortSignal, Blob, Event, EventTarget, File, FormData });
+Object.assign(globalThis, streams, { TextDecoderStream, TextEncoderStream });
 Object.assign(globalThis, { setTimeout, setInterval, clearTimeout, clearInterval: clearTimeout, queueMicrotask, performance });
 Object.assign(globalThis, { self: globalThis, process: { env: { ...variables } } });
+
+// Defining these names to catch their use would mislead bundles that test for them.
+const ADVICE = [
+  [/^(module|exports|require) is/, "A handler is an ES module: use `import` and `export default`"],
+  [/^addEventListener is/, "A handler is an ES module: write `export default { fetch(request, env) { ... } }`"],
+  [/^(caches|WebSocket|WebSocketPair|EventSource) is/, "A function keeps no state and no connection"],
+  [/^(Buffer|HTMLRewriter|Intl|URLPattern|WebAssembly|(C|Dec)ompressionStream) is/, "Tally does not have it; bundle a package that does the work"],
+];
 
 function fail(error) {
   // QuickJS throws null if it cannot even allocate the error.
   if (error === null) host.fail("", `${entry}: out of memory, or null was thrown\n`);
+  const advice = error instanceof ReferenceError && ADVICE.find(([name]) => name.test(error.message));
+  if (advice) error.message += `. ${advice[1]}`;
   const [frame] = framesOf(error);
   const report = error instanceof Error ? inspect(error) : `Uncaught ${inspect(error, 1)}`;
   host.fail(`${error?.name ?? "Error"} ${frame?.trim() ?? `in ${entry}`}\n`, frame ? `${report}\n` : `${report}\n    in ${entry}\n`);
@@ -60,15 +78,7 @@ function findHandler({ default: exported }) {
 }
 
 async function load() {
-  try {
-    handler = findHandler(await host.import(`./${entry}`));
-  } catch (error) {
-    // This only adds advice. Defining these names to catch their use would mislead bundles that test for them.
-    if (error instanceof ReferenceError && /^(module|exports|require) is not defined/.test(error.message)) {
-      error.message += ". A handler is an ES module: use `import` and `export default`";
-    }
-    throw error;
-  }
+  handler = findHandler(await host.import(`./${entry}`));
 }
 
 /** Tally's arithmetic knows no exponents. JavaScript writes one only below 1e-6 and from 1e21 on. */
@@ -87,8 +97,9 @@ async function callInExpression() {
 }
 
 async function callOverHttp() {
-  const context = { waitUntil: (promise) => waitFor(promise, console.error) };
-  writeResponse(await handler(readRequest(variables), process.env, context), entry);
+  // There is no origin to which a failed request could pass.
+  const context = { waitUntil: (promise) => waitFor(promise, console.error), passThroughOnException() {} };
+  await writeResponse(await handler(readRequest(variables), process.env, context), entry);
 }
 
 function idle() {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The steps that build QuickJS-ng, with BearSSL's hash functions and core-js's URL parser.
+# The steps that build QuickJS-ng, with BearSSL's hash functions and the packages that runtime.js imports.
 
 quickjs() {
   unpack pool/main/q/quickjs-ng/quickjs-ng_0.18.0.orig.tar.gz 6e6f84e3ead8592e1694a67a0993c809204889e67d1ed59a0beda2591f7f6c9b
@@ -24,16 +24,19 @@ bearssl() {
   "${WASI_CC[@]}" -O2 -Iinc -Isrc -c src/hash/{md5,sha1,sha2small,sha2big}.c src/mac/hmac.c src/codec/{enc,dec}{32be,32le,64be}.c
 }
 
-core_js() {
+javascript_packages() {
+  mkdir core-js event-target-shim web-streams-polyfill
   # Debian's version decodes some escapes of a query twice.
-  unpack npm/core-js-3.52.0.tgz 89c9671b6e954f3abece10cea601ddb8e27a8e0f5df5dcee7be7436f8341780e
+  (cd core-js && unpack npm/core-js-3.52.0.tgz 89c9671b6e954f3abece10cea601ddb8e27a8e0f5df5dcee7be7436f8341780e)
+  (cd event-target-shim && unpack npm/event-target-shim-6.0.2.tgz ce129b4d75a332076f2e35da41be82ae934bb5188aba6bbe322299702fe3aeae)
+  (cd web-streams-polyfill && unpack npm/web-streams-polyfill-4.5.1.tgz 5d7862804fd5a3e018a84b78631159368ecdd683c71725a02758cfed3f827a03)
 }
 
 javascript() {
-  link_reactor $((352 << 10)) -O2 -Wall -Werror -I"$HERE" -isystem ../quickjs -isystem ../bearssl/inc \
-    "$HERE"/{guest.c,javascript/*.c} ../{quickjs,bearssl}/*.o
-  mkdir packages
-  ln -s ../../core_js packages/core-js
-  NODE_PATH=$PWD/packages esbuild "$HERE/javascript/runtime.js" --bundle --minify-whitespace --target=es2022 --outfile=lib/runtime.js
-  licenses QuickJS-ng ../quickjs/LICENSE BearSSL ../bearssl/LICENSE.txt core-js ../core_js/LICENSE
+  local packages=$CACHE/javascript_packages
+  "${WASI_CC[@]}" -O2 -Wall -Werror -I"$HERE" -isystem ../quickjs -isystem ../bearssl/inc -c "$HERE"/{guest.c,javascript/*.c}
+  link_reactor $((352 << 10)) ./*.o ../{quickjs,bearssl}/*.o
+  NODE_PATH=$packages esbuild "$HERE/javascript/runtime.js" --bundle --minify-whitespace --target=es2022 --outfile=lib/runtime.js
+  licenses QuickJS-ng ../quickjs/LICENSE BearSSL ../bearssl/LICENSE.txt core-js "$packages/core-js/LICENSE" \
+    event-target-shim "$packages/event-target-shim/LICENSE" web-streams-polyfill "$packages/web-streams-polyfill/LICENSE"
 }

@@ -1,6 +1,5 @@
 // CPython as a function. The package _tally does all that it can; this file starts it, and gives it the module _tally_host.
 
-#define PY_SSIZE_T_CLEAN
 #include <Python.h>
 
 #include "guest.h"
@@ -90,7 +89,7 @@ __attribute__((export_name("tally_load"))) void tally_load(void) {
     config.site_import = 0;
     config.write_bytecode = 0;
     config.module_search_paths_set = 1;
-    check(PyWideStringList_Append(&config.module_search_paths, L"/lib/python3.11"));
+    check(PyWideStringList_Append(&config.module_search_paths, L"/lib/python3.13"));
     check(PyConfig_SetString(&config, &config.home, L"/"));
     check(PyConfig_SetString(&config, &config.executable, L"/python"));
     check(Py_InitializeFromConfig(&config));

@@ -13,7 +13,7 @@ from types import ModuleType
 
 import _tally_host as host
 
-from . import clock, coroutines, log, web
+from . import clock, coroutines, log, wsgi
 
 _, PATH, MODE = host.arguments()
 ENTRY = PATH.removeprefix("/app/")
@@ -53,14 +53,33 @@ def call_in_expression(handler: Callable[..., object]) -> None:
     host.output(f"{result}\n".encode())
 
 
+def find_decorated(module: ModuleType) -> object:
+    """The function with `@functions_framework.http`. That framework is told its name, but Tally has no such option."""
+    registry = getattr(sys.modules.get("functions_framework._function_registry"), "REGISTRY_MAP", {})
+    kinds = {name: kind for name, kind in registry.items() if hasattr(module, name)}
+    names = [name for name, kind in kinds.items() if kind == "http"]
+    if kinds and not names:
+        log.refuse(f"{ENTRY} has no function with `@functions_framework.http`. Tally delivers no events or typed requests.")
+    if len(names) > 1:
+        log.refuse(f"{ENTRY} has several HTTP functions: {', '.join(names)}. Choose one with `handler = {names[0]}`.")
+    if names and MODE != "http":
+        log.refuse(f"{ENTRY} has the function {names[0]}, which serves HTTP. Deploy it with --http.")
+    return getattr(module, names[0]) if names else None
+
+
 def find_handler(module: ModuleType) -> Callable[[], None]:
-    handler = getattr(module, "handler", None)
     application = getattr(module, "app", None) or getattr(module, "application", None)
     # A view of a WSGI application may well be called `handler`.
     if MODE == "http" and callable(application):
-        return partial(web.serve_wsgi, application)
+        return partial(wsgi.serve, application)
+    handler = getattr(module, "handler", None) or find_decorated(module)
     if callable(handler):
-        return partial(web.serve_handler if MODE == "http" else call_in_expression, handler)
+        coroutines.prepare(handler)
+        if MODE != "http":
+            return partial(call_in_expression, handler)
+        from . import web
+
+        return partial(wsgi.serve, web.application_of(handler))
     if callable(application):
         log.refuse(f"{ENTRY} has a WSGI application, which serves HTTP. Deploy it with --http.")
     example = "`def handler(request):`, or a WSGI application called `app`" if MODE == "http" else "`def handler(a, b):`"
@@ -86,11 +105,9 @@ def load() -> None:
         sys.path.insert(0, "/app")
 
     try:
-        module = import_entry()
+        serve = find_handler(import_entry())
     except BaseException as error:  # noqa: BLE001
         log.fail(error, ENTRY)
-    serve = find_handler(module)
-    coroutines.prepare(getattr(module, "handler", None))
     log.flush()
 
     gc.collect()

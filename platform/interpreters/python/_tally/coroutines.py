@@ -32,7 +32,7 @@ class AsyncioFinder:
     """Replaces the event loop when asyncio is first imported."""
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        spec = PathFinder.find_spec(name, ["/lib/python3.11"]) if name == "asyncio" else None
+        spec = PathFinder.find_spec(name, ["/lib/python3.13"]) if name == "asyncio" else None
         if spec and spec.origin:
             spec.loader = AsyncioLoader(name, spec.origin)
         return spec
@@ -40,6 +40,7 @@ class AsyncioFinder:
 
 def prepare(handler: object) -> None:
     """Imports asyncio at deployment if the handler will need it."""
+    handler = getattr(handler, "__wrapped__", handler)
     if getattr(getattr(handler, "__code__", None), "co_flags", 0) & COROUTINE_FLAG:
         __import__("asyncio")
 

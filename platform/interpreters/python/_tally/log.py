@@ -7,7 +7,7 @@ from typing import NoReturn
 
 import _tally_host as host
 
-OWN_FILES = ("/lib/python3.11/_tally/", "<frozen importlib")
+OWN_FILES = ("/lib/python3.13/_tally/", "<frozen importlib")
 MAX_FRAMES = 8
 MISSING_MODULE = (
     "Only the named file is deployed, unless you deploy a directory with a handler.py. Put a package there with "
@@ -48,9 +48,10 @@ def hide_own_frames(report: traceback.TracebackException | None) -> None:
     if report is None:
         return
     frames = [frame for frame in report.stack if not frame.filename.startswith(OWN_FILES)]
-    last_of_handler = [frame for frame in frames if frame.filename.startswith("/app/")][-1:]
-    frames = frames[-MAX_FRAMES:]
-    report.stack[:] = [frame for frame in last_of_handler if frame not in frames] + frames
+    of_handler = [frame for frame in frames if frame.filename.startswith("/app/")]
+    # Those before the handler's first are Flask's.
+    frames = frames[frames.index(of_handler[0]) if of_handler else 0 :][-MAX_FRAMES:]
+    report.stack[:] = [frame for frame in of_handler[-1:] if frame not in frames] + frames
     for related in (report.__cause__, report.__context__, *(report.exceptions or ())):
         hide_own_frames(related)
 
