@@ -324,7 +324,7 @@ async def handler(request):
 
     def test_the_standard_library_agrees_with_this_python(self):
         source = """
-import base64, csv, datetime, decimal, io, struct, unicodedata, zlib, xml.etree.ElementTree as xml
+import base64, csv, datetime, decimal, io, pydoc, struct, unicodedata, zlib, xml.etree.ElementTree as xml
 def handler(_):
     return [str(decimal.Decimal(1) / 7), datetime.datetime.strptime("29 Feb 2024", "%d %b %Y").strftime("%A %j"),
         datetime.datetime(2024, 3, 7, 5, 4).strftime("%l:%M %P|%k|%-l|%^b|%#p|%_d|%-d|%e|%4d|%10A|%F %T|%c|%%|%Q|100% %Y|é|%"),
@@ -335,6 +335,10 @@ def handler(_):
         native = {}
         exec(source, native)  # noqa: S102
         self.assertEqual(json.loads(calc("a")), native["handler"]("a"))
+
+    def test_native_code_is_refused_with_the_reason(self):
+        write("app/native.abi3.so", b"\x7fELF")
+        self.assertIn("must be pure Python", deploy("app/handler.py", "import native", succeeds=False))
 
     def test_a_handler_may_do_what_flask_would_refuse(self):
         source = """def handler(request):

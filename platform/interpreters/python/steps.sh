@@ -32,11 +32,11 @@ cpython() {
   mkdir Modules
   # The tables of the East Asian codecs would be a megabyte of every call's memory.
   printf '%s\n' '*disabled*' _codecs_{cn,hk,iso2022,jp,kr,tw} _multibytecodec _lsprof xxsubtype >Modules/Setup.local
-  # WebAssembly has no computed goto.
+  # WebAssembly has no computed goto. The C library's `dlopen` always fails, and without it native code is a missing module.
   CONFIG_SITE=../cpython_source/Tools/wasm/config.site-wasm32-wasi ../cpython_source/configure --host=wasm32-unknown-wasi \
     --build="$(../cpython_source/config.guess)" --prefix=/ --with-build-python="$CACHE/native_python/python" --with-pymalloc \
     --without-mimalloc --without-computed-gotos --without-doc-strings --without-pkg-config --without-system-libmpdec \
-    --disable-test-modules CC="${WASI_CC[*]}" AR=llvm-ar-19 ZLIB_CFLAGS=-I../zlib ZLIB_LIBS=../zlib/libz.a
+    --disable-test-modules ac_cv_func_dlopen=no CC="${WASI_CC[*]}" AR=llvm-ar-19 ZLIB_CFLAGS=-I../zlib ZLIB_LIBS=../zlib/libz.a
   # The date is fixed for a reproducible build.
   PYTHONHASHSEED=0 make -j"$(nproc)" OPT='-DNDEBUG -O2 -fwrapv' CPPFLAGS="-DDATE='\"Aug 10 2026\"' -DTIME='\"00:00:00\"'" \
     libpython3.13.a Modules/{_decimal/libmpdec/libmpdec,expat/libexpat,_hacl/libHacl_Hash_SHA2}.a pybuilddir.txt
@@ -57,12 +57,14 @@ python_library() {
   # The file records where it was built.
   sed -i "s|$CACHE|/build|g" _sysconfigdata_*.py
   # Tests and tools, then what needs a terminal, a network or a missing C module.
-  rm -r test __phello__ _pyrepl ensurepip idlelib pydoc_data site-packages turtledemo venv
+  rm -r test __phello__ ensurepip idlelib pydoc_data site-packages turtledemo venv
   rm __hello__.py _pydatetime.py _pydecimal.py _pyio.py antigravity.py cProfile.py profile.py pstats.py turtle.py
   rm -r ctypes curses dbm sqlite3 tkinter
   rm ftplib.py imaplib.py mailbox.py poplib.py pty.py tty.py
   grep -rlZ _multibytecodec encodings --include='*.py' | xargs -0 rm
   cp -R ../../python_packages/* .
+  # Of these two, pydoc and functions-framework import one module each.
+  find _pyrepl packaging -type f ! -path _pyrepl/pager.py ! -path packaging/version.py -delete
   compile_python .
 }
 
@@ -80,7 +82,7 @@ python() {
   local file notices=()
   "${WASI_CC[@]}" -O2 -Wall -Werror -I"$HERE" -isystem ../cpython -isystem ../cpython_source/Include -c "$HERE"/{guest.c,python/main.c}
   link_reactor $((768 << 10)) ./*.o ../cpython/libpython3.13.a ../zlib/libz.a \
-    ../cpython/Modules/{_decimal/libmpdec/libmpdec,expat/libexpat,_hacl/libHacl_Hash_SHA2}.a -ldl -lwasi-emulated-{signal,getpid,process-clocks}
+    ../cpython/Modules/{_decimal/libmpdec/libmpdec,expat/libexpat,_hacl/libHacl_Hash_SHA2}.a -lwasi-emulated-{signal,getpid,process-clocks}
   mkdir lib
   cp -R ../python_library/python3.13 lib
   cp -R "$HERE/python/_tally" lib/python3.13
