@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The image of every role:  deploy/image.sh [TAG [PROGRAM]]     (default tally:dev)
 #
-# Puts a `tally` binary, the shared libraries it needs and the CA certificates into an otherwise empty image. Needs Docker.
+# Puts a `tally` binary, the shared libraries it needs, the CA certificates and the compiled interpreters into an otherwise empty image. Needs Docker.
 # Without PROGRAM it takes a release build of the checkout around it, or else the `tally` on PATH. The platform's pods need a
 # binary that was built with `--features cluster`; for load agents any will do.
 #   TALLY_IMAGE_TARGET   where cargo builds; the default is where it always does
@@ -36,6 +36,13 @@ libraries=$(ldd "$program" | grep -o '/[^ ]*' || true)
 for library in $libraries; do
   install -D -m 0755 "$(readlink -f "$library")" "$context/files$library"
 done
+# Pods cannot write a cache, so each would compile a handler's interpreter for seconds. A binary without the platform has none.
+if XDG_CACHE_HOME=$context/cache "$program" serve interpreters 2>/dev/null && [ -d "$context/cache" ]; then
+  # Only the entries: the cache's statistics would make every image differ from the last.
+  find "$context/cache" -type f -name '*.*' -delete
+  chmod -R a+rX "$context/cache"
+  mv "$context/cache" "$context/files/cache"
+fi
 cp "$here/Dockerfile" "$context"
 # Through a pipe, because Docker from snap has a /tmp of its own.
 tar -C "$context" -c Dockerfile files | docker build --quiet --tag "$tag" - >/dev/null

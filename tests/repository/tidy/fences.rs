@@ -20,7 +20,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("aws-smithy-http-client", &["tally-sqs"]),
     ("rcgen", &["tally-listen"]),
     ("tokio-rustls", &["tally-listen"]),
-    ("wasmi", &["tally-wasm"]),
+    ("wasmtime", &["tally-wasm"]),
     ("wasmparser", &["tally-wasm"]),
     ("redb", &["tally-embedded"]),
     ("prost", &["tally-wire", "tally-etcd"]),

@@ -1,206 +1,135 @@
-//! The WebAssembly engine: how it compiles a module, links it to WASI, and runs it on fuel.
+//! The WebAssembly engine: wasmtime, set up so that every member computes the same.
 //!
-//! The engine's store gets the fuel in portions from a reserve: whenever a portion runs out, the guest pauses and its
-//! time limits are checked.
+//! Cranelift decides how large a frame is, and so at which depth the stack overflows. Members therefore compile for the baseline
+//! of their architecture, and not for their own CPU. [`engine_name`] names all that they must have in common.
 
-use wasmi::{
-    Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, Func, Linker, Module,
-    ResumableCall, Store, TrapCode, Val, ValType,
-};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError, Weak};
 
-use crate::binary::MODULE_HEADER;
-use crate::limits::{
-    BYTES_COPIED_PER_FUEL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL, Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES,
-    MAX_STACK_BYTES,
-};
-use crate::memory::Memory;
-use crate::metering::{operator_costs, with_wrappers};
-use crate::start_section::with_start_exported;
-use crate::wasi::{MAX_PARAMETERS, Parameters, Process, Stop, Syscall};
+use wasmtime::{Config, Enabled, Module, PoolingAllocationConfig, WasmFeatures};
 
-const WASI_MODULE: &str = "wasi_snapshot_preview1";
+use crate::code_cache::{self, CodeCache};
+use crate::fuel::operator_costs;
+use crate::limits::{MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_TABLE_ELEMENTS, MAX_TABLES};
 
-/// Why bytes cannot be a function.
-#[derive(Debug, thiserror::Error)]
-pub enum BadModule {
-    /// The bytes lack the header of a core module.
-    #[error(
-        "this is not a WebAssembly module; build the program for WASI preview 1 (wasip1), not as a component, or give \
-         `tally deploy` a .js or .py file"
-    )]
-    NotAModule,
-    /// The engine refuses the module.
-    #[error("the module is invalid, or uses an unsupported feature such as SIMD or threads: {0:.300}")]
-    Invalid(String),
-    /// The module needs something from its host that is not WASI.
-    #[error("the module imports `{0:.100}`, which is no function of WASI preview 1")]
-    Import(String),
-    /// The module is a library.
-    #[error("the module is not a WASI command: it must export `_start` and `memory`")]
-    NotACommand,
-    /// The initial memory exceeds the limit, so no call could start.
-    #[error("the module starts with more than {} MiB of memory", MAX_MEMORY_BYTES >> 20)]
-    Memory,
-    /// The module has the section of a handler's image, but not its content.
-    #[error("the module's section `tally.image` is damaged, or does not fit its memory")]
-    Image,
-    /// The module cannot load a handler.
-    #[error("it must export `_initialize` and `tally_load`")]
-    NotAnInterpreter,
+/// Raise it with every change of wasmtime's version, of a setting or of a limit that a guest can notice.
+const REVISION: u32 = 1;
+/// The least number of calls that a process can run at a time. Each reserves 4 GiB of addresses, but no memory.
+const MIN_SLOTS: u32 = 16;
+/// So much of what a call has written is reset by copying, which saves the next call its page faults.
+const RESIDENT_BYTES: usize = 2 << 20;
+/// The part of a guest's stack that is left for the WASI calls.
+const HOST_STACK_BYTES: usize = 1 << 20;
+/// An instance has a reference to each function in its tables. This is only checked, and not reserved.
+const MAX_INSTANCE_BYTES: usize = 64 << 20;
+
+/// Members with the same name for their engine get the same outcome from every call.
+pub fn engine_name() -> String {
+    format!("wasmtime/{REVISION} on {}", std::env::consts::ARCH)
 }
 
-/// A limit that the host enforces, not the engine.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum LimitExceeded {
-    #[error("wrote more than {} KiB to standard output", .0 >> 10)]
-    Output(usize),
-    #[error("was stopped for its time")]
-    Time,
+/// The engine cannot be set up on this host.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("this host cannot run functions, as under a limit on virtual memory (`ulimit -v`): {0:#}")]
+pub struct NoEngine(Arc<wasmtime::Error>);
+
+/// The code of a module, once it is compiled. Those who need it meanwhile wait for that compilation.
+type CodeCell = OnceLock<Result<Module, String>>;
+
+/// Compiled code, which is freed with the last program that has it.
+pub(crate) struct Code {
+    pub(crate) module: Module,
+    _shared: Arc<CodeCell>,
 }
 
-impl wasmi::errors::HostError for LimitExceeded {}
-
-pub(crate) struct Guest {
-    pub(crate) process: Process,
-    pub(crate) limiter: Limiter,
-    /// The fuel that is left besides that in the store.
-    pub(crate) reserve_fuel: u64,
+pub(crate) struct Engine {
+    pub(crate) inner: wasmtime::Engine,
+    cache: Option<CodeCache>,
+    /// By the digest of the module, so that all handlers of an interpreter share its code.
+    compiled: Mutex<BTreeMap<[u8; 32], Weak<CodeCell>>>,
 }
 
-/// Validates and compiles a module, in an engine of its own.
-pub(crate) fn compile(bytes: &[u8]) -> Result<Module, BadModule> {
-    if !bytes.starts_with(MODULE_HEADER) {
-        return Err(BadModule::NotAModule);
+impl Engine {
+    /// The engine of this process.
+    pub(crate) fn shared() -> Result<&'static Self, NoEngine> {
+        static SHARED: LazyLock<Result<Engine, NoEngine>> =
+            LazyLock::new(|| Engine::new(code_cache::directory().as_deref()));
+        SHARED.as_ref().map_err(Clone::clone)
     }
-    let compile_valid = |valid: &[u8]| {
-        let with_start = with_start_exported(valid);
-        Module::new(&new_engine(), with_start.as_deref().unwrap_or(valid))
-    };
-    if let Some(Ok(module)) = with_wrappers(bytes).map(|wrapped| compile_valid(&wrapped)) {
-        return Ok(module);
+
+    /// An engine that keeps compiled code in `cache_directory`, if that can be used.
+    pub(crate) fn new(cache_directory: Option<&Path>) -> Result<Self, NoEngine> {
+        let cache = cache_directory.and_then(CodeCache::open);
+        let inner = config(cache.as_ref()).and_then(|config| wasmtime::Engine::new(&config));
+        Ok(Self {
+            inner: inner.map_err(|error| NoEngine(Arc::new(error)))?,
+            cache,
+            compiled: Mutex::default(),
+        })
     }
-    // The offsets in an error must be those of the module as it was given. If only the wrappers exceed a limit of the engine, the
-    // module runs without them.
-    Module::validate(&new_engine(), bytes)
-        .and_then(|()| compile_valid(bytes))
-        .map_err(|error| BadModule::Invalid(error.to_string()))
+
+    /// Compiles a module, unless this process or the cache has its code. The error is the engine's message.
+    pub(crate) fn code(&self, module: &[u8]) -> Result<Code, String> {
+        let cell = {
+            let mut compiled = self.compiled.lock().unwrap_or_else(PoisonError::into_inner);
+            compiled.retain(|_, cell| cell.strong_count() > 0);
+            let known = compiled.entry(blake3::hash(module).into()).or_default();
+            let cell = known.upgrade().unwrap_or_default();
+            *known = Arc::downgrade(&cell);
+            cell
+        };
+        Ok(Code {
+            module: cell.get_or_init(|| self.compile(module)).clone()?,
+            _shared: cell,
+        })
+    }
+
+    fn compile(&self, module: &[u8]) -> Result<Module, String> {
+        let compiled = Module::from_binary(&self.inner, module);
+        self.cache.iter().for_each(CodeCache::settle);
+        compiled.map_err(|error| format!("{error:#}"))
+    }
 }
 
-/// Nothing may carry over from one call to the next: with lazy compilation the first one would pay fuel for it.
-pub(crate) fn new_engine() -> Engine {
-    let mut config = Config::default();
+fn config(cache: Option<&CodeCache>) -> wasmtime::Result<Config> {
+    // A run checks its responses on every core.
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let slots = MIN_SLOTS + cores as u32;
+    let mut pool = PoolingAllocationConfig::new();
+    pool.total_memories(slots)
+        .total_stacks(slots)
+        // A handler's memory is in an instance of its own.
+        .total_core_instances(2 * slots)
+        .total_tables(MAX_TABLES as u32 * slots)
+        .max_tables_per_module(MAX_TABLES as u32)
+        .table_elements(MAX_TABLE_ELEMENTS)
+        .max_memory_size(MAX_MEMORY_BYTES)
+        .max_core_instance_size(MAX_INSTANCE_BYTES)
+        .linear_memory_keep_resident(RESIDENT_BYTES)
+        .table_keep_resident(RESIDENT_BYTES)
+        .pagemap_scan(Enabled::Auto);
+
+    let features = (WasmFeatures::WASM2 - WasmFeatures::SIMD - WasmFeatures::GC_TYPES)
+        | WasmFeatures::TAIL_CALL
+        | WasmFeatures::EXTENDED_CONST;
+    let mut config = Config::new();
     config
-        .compilation_mode(CompilationMode::Eager)
-        .set_max_cached_stacks(0)
+        // With a target, the engine does not ask what this CPU can do.
+        .target(&target_lexicon::HOST.to_string())?
+        .wasm_features(WasmFeatures::all(), false)
+        .wasm_features(features, true)
+        .cranelift_nan_canonicalization(true)
         .consume_fuel(true)
         .operator_cost(operator_costs())
-        .fuel_cost(CustomFuelCosts {
-            bytes_copied_per_fuel: BYTES_COPIED_PER_FUEL,
-            fuel_per_bytes_translated: 0,
-            fuel_per_bytes_validated: 0,
-        })
-        .set_max_recursion_depth(MAX_CALL_DEPTH)
-        .set_max_stack_height(MAX_STACK_BYTES)
-        .wasm_multi_memory(false)
-        .ignore_custom_sections(true);
-    Engine::new(&config)
-}
-
-pub(crate) fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
-    let mut linker = Linker::new(module.engine());
-    // Go imports some functions twice.
-    linker.allow_shadowing(true);
-
-    for import in module.imports() {
-        let signature = import.ty().func().filter(|signature| {
-            import.module() == WASI_MODULE
-                && signature.params().len() <= MAX_PARAMETERS
-                && matches!(signature.results(), [] | [ValType::I32])
-        });
-        let Some(signature) = signature else {
-            return Err(BadModule::Import(format!(
-                "{}.{}",
-                import.module(),
-                import.name()
-            )));
-        };
-
-        let syscall = Syscall::named(import.name());
-        linker
-            .func_new(
-                WASI_MODULE,
-                import.name(),
-                signature.clone(),
-                move |caller, values, results| {
-                    // The only result is the `errno`; `proc_exit` has none.
-                    results.fill(Val::I32(run_syscall(syscall, caller, values)?));
-                    Ok(())
-                },
-            )
-            .map_err(|error| BadModule::Invalid(error.to_string()))?;
-    }
-    Ok(linker)
-}
-
-/// Carries out a WASI call, charges its fuel, and returns its `errno`.
-fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Result<i32, Error> {
-    let mut parameters = Parameters::default();
-    for (parameter, value) in parameters.iter_mut().zip(values) {
-        // Those of 64 bits are offsets in files and rights, whose meaningful values all fit in 32.
-        let narrowed = || Some(value.i64()?.clamp(i32::MIN.into(), i32::MAX.into()) as i32);
-        *parameter = value.i32().or_else(narrowed).unwrap_or(0) as u32 as usize;
-    }
-
-    let exported = caller.get_export("memory").and_then(Extern::into_memory);
-    let (bytes, guest) = exported
-        .ok_or(TrapCode::MemoryOutOfBounds)?
-        .data_and_store_mut(&mut caller);
-    let mut memory = Memory::new(bytes);
-    let result = syscall.run(&mut guest.process, &mut memory, parameters);
-
-    let cost = FUEL_PER_SYSCALL + memory.bytes_touched;
-    let fuel = caller.get_fuel()?;
-    // The cost is paid from the store's fuel first, and the rest from the reserve.
-    let shortfall = cost.saturating_sub(fuel);
-    let reserve = caller.data().reserve_fuel.checked_sub(shortfall);
-    caller.data_mut().reserve_fuel = reserve.ok_or(TrapCode::OutOfFuel)?;
-    caller.set_fuel(fuel.saturating_sub(cost))?;
-
-    match result {
-        Ok(()) => Ok(0),
-        Err(Stop::Errno(errno)) => Ok(errno),
-        Err(Stop::Exit(status)) => Err(Error::i32_exit(status)),
-        Err(Stop::OutputTooLarge(limit)) => Err(Error::host(LimitExceeded::Output(limit))),
-    }
-}
-
-pub(crate) fn run_with_pauses(
-    store: &mut Store<Guest>,
-    function: Func,
-    is_overdue: &dyn Fn() -> bool,
-) -> Result<(), Error> {
-    let mut state = function.call_resumable(&mut *store, &[], &mut [])?;
-    loop {
-        let paused = match state {
-            ResumableCall::Finished => return Ok(()),
-            ResumableCall::HostTrap(trap) => return Err(trap.into_host_error()),
-            ResumableCall::OutOfFuel(paused) => paused,
-        };
-        refuel(store, paused.required_fuel())?;
-        if is_overdue() {
-            return Err(Error::host(LimitExceeded::Time));
-        }
-        state = paused.resume(&mut *store, &mut [])?;
-    }
-}
-
-/// Gives the store its fuel until the next pause, which is at least `required`.
-pub(crate) fn refuel(store: &mut Store<Guest>, required: u64) -> Result<(), Error> {
-    let remaining_fuel = store.get_fuel()? + store.data().reserve_fuel;
-    if remaining_fuel < required {
-        return Err(TrapCode::OutOfFuel.into());
-    }
-    let portion = remaining_fuel.min(required.saturating_add(FUEL_PER_PAUSE));
-    store.data_mut().reserve_fuel = remaining_fuel - portion;
-    store.set_fuel(portion)
+        .max_wasm_stack(MAX_STACK_BYTES)
+        .async_stack_size(MAX_STACK_BYTES + HOST_STACK_BYTES)
+        .wasm_backtrace_max_frames(None)
+        .generate_address_map(false)
+        .native_unwind_info(false)
+        // Even a sparse image is mapped, and not copied for each call.
+        .memory_guaranteed_dense_image_size(MAX_MEMORY_BYTES as u64)
+        .allocation_strategy(pool)
+        .cache(cache.map(|cache| cache.inner.clone()));
+    Ok(config)
 }

@@ -1,10 +1,8 @@
-//! Stores and restores the image of a handler.
+//! Stores and reads the image of a handler.
 //!
 //! The image is a custom section of the interpreter's module. So it is part of the function's version, and is stored, fetched and
 //! checked like any other module. The section has the unpacked size, and then a Zstandard frame. That holds the files after their
 //! length, and then the memory up to its last byte that is not zero.
-//!
-//! Wizer takes such snapshots too, but would link wasmtime into the binary.
 
 use std::io;
 use std::sync::Arc;
@@ -20,27 +18,17 @@ use crate::limits::{MAX_IMAGE_BYTES, PAGE_BYTES};
 const SECTION_NAME: &[u8] = b"\x0btally.image";
 /// Higher levels take seconds for Python's library, and save little.
 const COMPRESSION_LEVEL: i32 = 6;
-/// Memory is restored in pages of the host, because one that is never written costs nothing.
-const HOST_PAGE_BYTES: usize = 4 << 10;
 
 /// The section cannot be unpacked, or exceeds a limit.
 pub(crate) struct DamagedImage;
 
 pub(crate) struct Image {
     pub(crate) files: Arc<Files>,
-    /// The parts of the memory that are not zero, each after its address.
-    memory: Vec<(usize, Vec<u8>)>,
+    /// From address 0 to the last byte that is not zero.
+    pub(crate) memory: Vec<u8>,
 }
 
 impl Image {
-    /// An image that leaves the memory as the module initialises it.
-    pub(crate) fn of_files(files: Arc<Files>) -> Self {
-        Self {
-            files,
-            memory: Vec::new(),
-        }
-    }
-
     /// The image in a module, if it has one.
     pub(crate) fn of_module(module: &[u8]) -> Result<Option<Self>, DamagedImage> {
         find_section(module)
@@ -52,29 +40,10 @@ impl Image {
         let (size, frame) = split_leb128(section).filter(|(size, _)| *size <= MAX_IMAGE_BYTES)?;
         let unpacked = zstd::bulk::decompress(frame, size).ok()?;
         let (files, memory) = split_sized(&unpacked)?;
-
-        let pages = (0..).step_by(HOST_PAGE_BYTES).zip(memory.chunks(HOST_PAGE_BYTES));
         Some(Self {
             files: Arc::new(Files::unpack(files.to_vec())?),
-            memory: pages
-                .filter(|(_, page)| page.iter().any(|byte| *byte != 0))
-                .map(|(address, page)| (address, page.to_vec()))
-                .collect(),
+            memory: memory.to_vec(),
         })
-    }
-
-    /// The least memory that [`Self::restore`] needs.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        self.memory
-            .last()
-            .map_or(0, |(address, part)| address + part.len())
-    }
-
-    /// Writes the image into the memory of a new instance.
-    pub(crate) fn restore(&self, memory: &mut [u8]) {
-        for (address, part) in &self.memory {
-            memory[*address..][..part.len()].copy_from_slice(part);
-        }
     }
 }
 

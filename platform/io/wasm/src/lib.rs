@@ -18,34 +18,38 @@
 //!
 //! A user deploys `handler.py`. `read_function` loads it once in the Python interpreter, and returns that interpreter's
 //! module with the image. `version_of` gives the version. Each member passes the module to `Program::compile`. For
-//! every `Call`, `Program::call` makes a new instance, restores the image, and runs the guest until it ends or reaches
+//! every `Call`, `Program::call` makes a new instance from the image, and runs the guest until it ends or reaches
 //! a limit. The `Completion` has the outcome, read from the guest's standard output, and the log, from its standard
 //! error.
 
 mod binary;
 mod bundle;
 mod cgi;
+mod code_cache;
+mod compiled;
 mod engine;
 mod files;
+mod fuel;
 mod image;
+mod instance;
 mod interpreter;
 mod limits;
 mod memory;
-mod metering;
 mod module;
 mod program;
 mod source;
-mod start_section;
+mod split;
 #[cfg(test)]
 mod tests;
 mod variables;
 mod wasi;
 
 pub use bundle::BundleError;
-pub use engine::BadModule;
+pub use compiled::BadModule;
+pub use engine::{NoEngine, engine_name};
 pub use image::image_bytes;
 pub use interpreter::MissingInterpreter;
 pub use module::{ECHO_MODULE, version_of};
 pub use program::{Completion, HostOutOfMemory, LoadFailure, Program};
-pub use source::{Deployment, ReadError, names_handler, read_function};
+pub use source::{Deployment, ReadError, compile_interpreters, names_handler, read_function};
 pub use variables::{Salt, embed_variables, salt_of};

@@ -1,31 +1,27 @@
 //! Runs a compiled module in a new instance for each call, and turns the guest's end into an outcome.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::time::{ClockId, clock_gettime};
 use tally_expression::{Call, outcome_of_result};
 use tally_model::function::{FORBIDDEN_CHARACTERS, Variables};
 use tally_model::http::HttpResponse;
 use tally_model::{Failure, Outcome};
-use wasmi::{Error, ExternType, Linker, Memory, Module, Store, TrapCode};
+use wasmtime::{Error, Trap};
 
 use crate::cgi::parse_response;
-use crate::engine::{self, BadModule, Guest, LimitExceeded, refuel, run_with_pauses};
+use crate::compiled::{BadModule, Compiled, LOAD_EXPORTS};
+use crate::engine::Engine;
 use crate::files::Files;
+use crate::fuel::FUEL_PER_INSTRUCTION;
 use crate::image::{DamagedImage, Image};
+use crate::instance::{Ended, Guest};
 use crate::limits::{
-    BRIEF_CPU_TIME, BRIEF_FUEL, FUEL_PER_CALL, LOAD_CPU_TIME, LOAD_FUEL, Limiter, MAX_LOAD_STDERR_BYTES,
-    MAX_MEMORY_BYTES, MAX_STDERR_BYTES, PAGE_BYTES, WALL_TIME_PER_CPU_TIME,
+    BRIEF_CPU_TIME, BRIEF_FUEL, Deadline, FUEL_PER_CALL, LOAD_CPU_TIME, LOAD_FUEL, Limiter,
+    MAX_LOAD_STDERR_BYTES, MAX_MEMORY_BYTES, MAX_STDERR_BYTES,
 };
-use crate::start_section::START_EXPORT;
 use crate::variables::{mask_values, variables_of};
 use crate::wasi::Process;
-
-/// What a call runs, as far as the module exports it.
-const CALL_EXPORTS: [&str; 2] = [START_EXPORT, "_start"];
-/// What an interpreter runs to load a handler.
-const LOAD_EXPORTS: [&str; 2] = ["_initialize", "tally_load"];
 
 /// A handler did not load.
 #[derive(Debug, thiserror::Error)]
@@ -52,11 +48,11 @@ pub struct Completion {
     pub log: String,
 }
 
-/// A compiled WASI command. Each has its own engine, because an engine never frees code.
+/// A compiled WASI command.
 pub struct Program {
-    module: Module,
-    linker: Linker<Guest>,
-    image: Option<Image>,
+    compiled: Compiled,
+    /// Only a handler has files.
+    files: Option<Arc<Files>>,
     variables: Variables,
 }
 
@@ -72,9 +68,16 @@ impl Program {
     /// # Errors
     /// If it is not a WASI preview 1 command.
     pub fn compile(bytes: &[u8]) -> Result<Self, BadModule> {
-        let module = engine::compile(bytes)?;
+        Self::compile_in(Engine::shared()?, bytes)
+    }
+
+    pub(crate) fn compile_in(engine: &Engine, bytes: &[u8]) -> Result<Self, BadModule> {
         let image = Image::of_module(bytes).map_err(|DamagedImage| BadModule::Image)?;
-        Self::link(module, image, variables_of(bytes))
+        Ok(Self {
+            compiled: Compiled::new(engine, bytes, image.as_ref().map(|image| &image.memory[..]))?,
+            files: image.map(|image| image.files),
+            variables: variables_of(bytes),
+        })
     }
 
     /// Compiles an interpreter, for [`Self::load`].
@@ -83,34 +86,10 @@ impl Program {
         files: Arc<Files>,
         variables: &Variables,
     ) -> Result<Self, BadModule> {
-        let module = engine::compile(bytes)?;
-        if !LOAD_EXPORTS.iter().all(|name| exports_procedure(&module, name)) {
-            return Err(BadModule::NotAnInterpreter);
-        }
-        Self::link(module, Some(Image::of_files(files)), variables.clone())
-    }
-
-    fn link(module: Module, image: Option<Image>, variables: Variables) -> Result<Self, BadModule> {
-        let linker = engine::link(&module)?;
-        let memory = match module.get_export("memory") {
-            Some(ExternType::Memory(memory)) if exports_procedure(&module, "_start") => memory,
-            _ => return Err(BadModule::NotACommand),
-        };
-        let memory_bytes = memory.minimum() as usize * PAGE_BYTES;
-        if memory_bytes > MAX_MEMORY_BYTES {
-            return Err(BadModule::Memory);
-        }
-        if image
-            .as_ref()
-            .is_some_and(|image| image.memory_bytes() > memory_bytes)
-        {
-            return Err(BadModule::Image);
-        }
         Ok(Self {
-            module,
-            linker,
-            image,
-            variables,
+            compiled: Compiled::of_interpreter(bytes)?,
+            files: Some(files),
+            variables: variables.clone(),
         })
     }
 
@@ -120,13 +99,13 @@ impl Program {
     /// # Errors
     /// If the host failed, so that another replica could come to another result.
     pub fn call(&self, call: &Call, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
-        self.run(call, FUEL_PER_CALL, cpu_time)
+        Ok(self.run(call, FUEL_PER_CALL, cpu_time)?.0)
     }
 
     /// The result of [`Self::call`], if that takes only a small part of its fuel and time. A guest cannot tell the
     /// difference.
     pub fn call_briefly(&self, call: &Call) -> Option<Completion> {
-        let completion = self.run(call, BRIEF_FUEL, BRIEF_CPU_TIME).ok()?;
+        let (completion, _) = self.run(call, BRIEF_FUEL, BRIEF_CPU_TIME).ok()?;
         let is_unfinished = matches!(
             completion.outcome.value(),
             Err(Failure::OutOfFuel | Failure::Deadline)
@@ -137,82 +116,63 @@ impl Program {
     /// Lets an interpreter load the handler that `call` names, and returns its memory. That is all of its state, because it has
     /// returned from every function.
     pub(crate) fn load(&self, call: &Call) -> Result<Vec<u8>, LoadFailure> {
-        let mut store = self.new_store(call, LOAD_FUEL, MAX_LOAD_STDERR_BYTES);
-        match self.run_guest(&mut store, LOAD_EXPORTS, LOAD_CPU_TIME) {
+        let guest = self.new_guest(call, LOAD_FUEL, LOAD_CPU_TIME, MAX_LOAD_STDERR_BYTES);
+        let (store, result) = self.compiled.run(guest, &LOAD_EXPORTS);
+        match result {
             Ok(memory) => Ok(memory.data(&store).to_vec()),
-            Err(error) => Err(LoadFailure {
-                cause: failure_and_cause(&error, LOAD_FUEL).1 + &memory_remark(&store.data().limiter),
-                stderr: self.stderr_of(&store.data().process),
-            }),
+            Err(error) => {
+                let cause = failure_and_cause(&error, LOAD_FUEL).map(|(_, cause)| cause);
+                let cause = cause.unwrap_or_else(|| format!("could not run: {error:#}"));
+                Err(LoadFailure {
+                    cause: cause + &memory_remark(&store.data().limiter),
+                    stderr: self.stderr_of(&store.data().process),
+                })
+            }
         }
     }
 
-    fn run(&self, call: &Call, fuel: u64, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
-        let mut store = self.new_store(call, fuel, MAX_STDERR_BYTES);
-        // The engine reports every `proc_exit` as an error, even with status 0.
-        let error = self
-            .run_guest(&mut store, CALL_EXPORTS, cpu_time)
+    /// The completion of a call, and the fuel that it has left.
+    pub(crate) fn run(
+        &self,
+        call: &Call,
+        fuel: u64,
+        cpu_time: Duration,
+    ) -> Result<(Completion, u64), HostOutOfMemory> {
+        let guest = self.new_guest(call, fuel, cpu_time, MAX_STDERR_BYTES);
+        let (store, result) = self.compiled.run(guest, &["_start"]);
+        // `proc_exit` ends the guest with an error, even if the status is 0.
+        let error = result
             .err()
-            .filter(|error| error.i32_exit_status() != Some(0));
+            .filter(|error| !matches!(error.downcast_ref(), Some(Ended::Exit(0))));
+        let fuel_left = store.get_fuel().unwrap_or(0);
         let guest = store.into_data();
-        let trap = error.as_ref().and_then(Error::as_trap_code);
-        if guest.limiter.has_host_failed || trap == Some(TrapCode::OutOfSystemMemory) {
+        if guest.limiter.has_host_failed {
             return Err(HostOutOfMemory);
         }
 
         let stderr = self.stderr_of(&guest.process);
         let result = match error {
-            Some(error) => Err(failure_and_cause(&error, FUEL_PER_CALL)),
+            Some(error) => Err(failure_and_cause(&error, FUEL_PER_CALL).ok_or(HostOutOfMemory)?),
             None => read_output(call, &guest.process.stdout).map_err(|cause| (Failure::BadOutput, cause)),
         };
-        Ok(match result {
+        let completion = match result {
             Ok((outcome, response)) => Completion {
                 outcome,
                 response,
                 log: stderr,
             },
             Err((failure, cause)) => failed_completion(call, failure, &cause, &guest.limiter, &stderr),
-        })
-    }
-
-    fn new_store(&self, call: &Call, fuel: u64, max_stderr_bytes: usize) -> Store<Guest> {
-        let files = self.image.as_ref().map(|image| Arc::clone(&image.files));
-        let guest = Guest {
-            process: Process::new(call, &self.variables, files, max_stderr_bytes),
-            limiter: Limiter::default(),
-            reserve_fuel: fuel,
         };
-        let mut store = Store::new(self.module.engine(), guest);
-        store.limiter(|guest| &mut guest.limiter);
-        store
+        Ok((completion, fuel_left))
     }
 
-    /// Runs the exports in turn in a new instance, and returns its memory.
-    fn run_guest(
-        &self,
-        store: &mut Store<Guest>,
-        exports: [&str; 2],
-        cpu_time: Duration,
-    ) -> Result<Memory, Error> {
-        let cpu_deadline = thread_cpu_time().saturating_add(cpu_time);
-        let started = Instant::now();
-        let wall_time = cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME);
-        let is_overdue = || thread_cpu_time() > cpu_deadline || started.elapsed() > wall_time;
-
-        refuel(store, 0)?;
-        let instance = self.linker.instantiate_and_start(&mut *store, &self.module)?;
-        let memory = instance
-            .get_memory(&*store, "memory")
-            .ok_or(TrapCode::MemoryOutOfBounds)?;
-        if let Some(image) = &self.image {
-            image.restore(memory.data_mut(&mut *store));
+    fn new_guest(&self, call: &Call, fuel: u64, cpu_time: Duration, max_stderr_bytes: usize) -> Guest {
+        Guest {
+            process: Process::new(call, &self.variables, self.files.clone(), max_stderr_bytes),
+            limiter: Limiter::default(),
+            deadline: Deadline::after(cpu_time),
+            fuel_at_check: fuel,
         }
-        for name in exports {
-            if let Some(function) = instance.get_func(&*store, name) {
-                run_with_pauses(store, function, &is_overdue)?;
-            }
-        }
-        Ok(memory)
     }
 
     /// Standard error as text, without the variables' values.
@@ -220,19 +180,6 @@ impl Program {
         let masked = mask_values(&process.stderr, process.max_stderr_bytes, &self.variables);
         String::from_utf8_lossy(masked.trim_ascii()).replace(FORBIDDEN_CHARACTERS, "\u{fffd}")
     }
-}
-
-/// Whether the module exports a function of this name, without parameters and results.
-fn exports_procedure(module: &Module, name: &str) -> bool {
-    matches!(
-        module.get_export(name),
-        Some(ExternType::Func(function)) if function.params().is_empty() && function.results().is_empty()
-    )
-}
-
-/// Unlike the wall clock, it does not advance while other work has the CPU.
-fn thread_cpu_time() -> Duration {
-    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }
 
 /// The result of a command that succeeded, or what is wrong with its output.
@@ -250,30 +197,30 @@ fn read_output(call: &Call, stdout: &[u8]) -> Result<(Outcome, Option<HttpRespon
     }
 }
 
-fn failure_and_cause(error: &Error, fuel: u64) -> (Failure, String) {
-    if let Some(status) = error.i32_exit_status() {
-        return (Failure::Exit, format!("exited with status {status}"));
-    }
-    if let Some(limit) = error.downcast_ref::<LimitExceeded>() {
-        let failure = match limit {
-            LimitExceeded::Output(_) => Failure::BadOutput,
-            LimitExceeded::Time => Failure::Deadline,
+/// None if the host has failed, and not the guest.
+fn failure_and_cause(error: &Error, fuel: u64) -> Option<(Failure, String)> {
+    if let Some(ended) = error.downcast_ref::<Ended>() {
+        let failure = match ended {
+            Ended::Exit(_) => Failure::Exit,
+            Ended::Output(_) => Failure::BadOutput,
+            Ended::Time => Failure::Deadline,
         };
-        return (failure, limit.to_string());
+        return Some((failure, ended.to_string()));
     }
 
-    match error.as_trap_code() {
-        Some(TrapCode::OutOfFuel) => (
-            Failure::OutOfFuel,
-            format!("ran for more than {} million instructions", fuel / 1_000_000),
-        ),
-        Some(trap) => (Failure::Trap, format!("trapped: {trap}")),
-        // The engine's own message may name handles, which differ between replicas.
-        None => (
+    Some(match error.downcast_ref::<Trap>()? {
+        Trap::OutOfFuel => {
+            let billions = fuel / FUEL_PER_INSTRUCTION / 1_000_000_000;
+            (
+                Failure::OutOfFuel,
+                format!("ran for more than {billions} billion instructions"),
+            )
+        }
+        trap => (
             Failure::Trap,
-            "could not start: an import, table or segment does not fit".to_owned(),
+            trap.to_string().replacen("wasm trap", "trapped", 1),
         ),
-    }
+    })
 }
 
 /// What to add to the cause of a failure if the guest was refused memory, which it may not have said itself.

@@ -12,7 +12,7 @@ use tally_model::function::{MAX_MODULE_BYTES, Variables};
 
 use crate::binary::MODULE_HEADER;
 use crate::bundle::{Bundle, BundleError, read_at_most};
-use crate::engine::BadModule;
+use crate::compiled::{BadModule, Compiled};
 use crate::files::Files;
 use crate::image::with_image;
 use crate::interpreter::{self, Language, MODULE_FILE, MissingInterpreter};
@@ -125,6 +125,22 @@ pub(crate) fn read_with_interpreters(
     let files = Files::new(&bundle.contents_by_path).ok_or(BundleError::TooLarge(path.to_owned()))?;
 
     load(&interpreter.join(MODULE_FILE), files, &guest_entry, deployment)
+}
+
+/// Compiles each installed interpreter, so that the cache has the code of all its handlers.
+///
+/// # Errors
+/// If one cannot be read or compiled.
+pub fn compile_interpreters() -> Result<(), ReadError> {
+    let search_path = interpreter::search_path();
+    let installed =
+        [Language::JavaScript, Language::Python].map(|language| interpreter::find(language, &search_path));
+    for directory in installed.into_iter().flatten() {
+        let path = directory.join(MODULE_FILE);
+        Compiled::of_interpreter(&read_module(&path)?)
+            .map_err(|problem| ReadError::BadInterpreter { path, problem })?;
+    }
+    Ok(())
 }
 
 fn find_handler(directory: &Path) -> Result<PathBuf, ReadError> {

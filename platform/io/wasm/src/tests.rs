@@ -1,5 +1,7 @@
 //! Guests that behave, and guests that reach each limit.
 
+mod agreement;
+mod cache;
 mod guest;
 mod handlers;
 
@@ -131,9 +133,63 @@ fn a_brief_call_gives_the_full_outcome_or_none() {
 
 #[test]
 fn a_call_whose_fuel_lasts_too_long_is_stopped_without_a_certifiable_outcome() {
-    let program = Program::compile(&guest("", &slow_loop())).unwrap();
-    let completion = program.call(&call_with(&[]), Duration::from_millis(20)).unwrap();
-    assert_eq!(completion.outcome, Outcome::Error(Failure::Deadline));
+    // The second never uses up a portion of its fuel between two WASI calls.
+    for body in [&slow_loop(), "(loop (drop (call $read)) (br 0))"] {
+        let program = Program::compile(&guest("", body)).unwrap();
+        let completion = program.call(&call_with(&[]), Duration::from_millis(20)).unwrap();
+        assert_eq!(completion.outcome, Outcome::Error(Failure::Deadline));
+    }
+}
+
+#[test]
+fn growth_beyond_a_limit_fails_for_the_guest_and_is_no_failure_of_the_host() {
+    for (definitions, growth) in [
+        ("", "(memory.grow (i32.const -1))"),
+        ("", "(memory.grow (i32.const 65528))"),
+        (
+            "(table 1 2 funcref)",
+            "(table.grow (ref.null func) (i32.const 2))",
+        ),
+        (
+            "(table 1 funcref)",
+            "(table.grow (ref.null func) (i32.const 200000))",
+        ),
+    ] {
+        let module = guest::guest_with(definitions, "", &format!("(call $exit {growth})"));
+        let completion = Program::compile(&module)
+            .unwrap()
+            .call(&call_with(&[]), Duration::MAX);
+        assert!(completion.unwrap().log.contains("status -1"), "{growth}");
+    }
+    let bounded = r#"(module (memory (export "memory") 1 2) (func (export "_start") (drop (memory.grow (i32.const 2)))))"#;
+    let program = Program::compile(&wat::parse_str(bounded).unwrap()).unwrap();
+    assert!(program.call(&call_with(&[]), Duration::MAX).is_ok());
+}
+
+#[test]
+fn no_call_sees_what_another_left_in_its_memory_or_table() {
+    // Exits with the sum of what it finds in its data, in a grown page, and in the table, and then changes all three.
+    let body = "(drop (memory.grow (i32.const 100)))
+        (i32.add (i32.load (i32.const 64)) (i32.load (i32.const 6000000))) (i32.add (ref.is_null (table.get (i32.const 0))))
+        (memory.fill (i32.const 64) (i32.const 9) (i32.const 7000000)) (table.set (i32.const 0) (ref.func $main))
+        (call $exit)";
+    let engine = crate::engine::Engine::new(None).unwrap();
+    let programs = [r"\07", r"\02"].map(|data| {
+        Program::compile_in(&engine, &guest::guest_with("(table 1 funcref)", data, body)).unwrap()
+    });
+    for index in [0, 0, 1, 0, 1, 1] {
+        let log = programs[index].call(&call_with(&[]), Duration::MAX).unwrap().log;
+        assert!(log.ends_with(["status 8", "status 3"][index]), "{log}");
+    }
+}
+
+#[test]
+fn a_module_that_is_cut_short_is_refused() {
+    let module = [crate::ECHO_MODULE, b"\0\x09\x04name"].concat();
+    for length in [module.len(), module.len() - 6, module.len() - 10] {
+        let error = Program::compile(&module[..length]).unwrap_err();
+        assert!(matches!(error, crate::BadModule::Invalid(_)), "{length}: {error}");
+    }
 }
 
 #[test]

@@ -63,6 +63,8 @@ pub struct ModuleChunk {
     pub index: u32,
     #[prost(bytes = "vec", optional, tag = "3")]
     pub bytes: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    #[prost(string, tag = "4")]
+    pub engine: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Led {

@@ -35,6 +35,7 @@ pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
             ),
             index: chunk.index,
             bytes: chunk.bytes,
+            engine: chunk.engine,
         }),
         Kind::Query(query) => Packet::Query(Query {
             asked_at: Instant::from_nanos(query.asked_at),

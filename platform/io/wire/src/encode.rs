@@ -20,6 +20,7 @@ pub(crate) fn packet(packet: &Packet) -> proto::Packet {
             version: chunk.version.0.to_vec(),
             index: chunk.index,
             bytes: chunk.bytes.clone(),
+            engine: chunk.engine.clone(),
         }),
         Packet::Query(query) => Kind::Query(proto::Query {
             asked_at: query.asked_at.as_nanos(),

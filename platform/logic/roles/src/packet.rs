@@ -139,4 +139,6 @@ pub struct ModuleChunk {
     pub index: u32,
     /// None in a request, and in the answer if there is no such part.
     pub bytes: Option<Vec<u8>>,
+    /// What runs modules at the sender. Only members with the scheduler's engine get one, so that all of a set compute the same.
+    pub engine: String,
 }

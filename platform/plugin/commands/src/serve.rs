@@ -1,7 +1,7 @@
 //! `tally serve ROLE`: one process of the platform.
 
 use tally_commands::serve;
-use tally_local::{serve_control_plane, serve_node, serve_supervisor};
+use tally_local::{serve_compiler, serve_control_plane, serve_node, serve_supervisor};
 use tally_sqs_server::ServerConfig;
 
 use crate::args::{QueueArgs, Role, Serve};
@@ -32,6 +32,8 @@ pub(crate) fn run(args: &Serve) -> Exit {
                 role: serve::Role::Keeper,
             });
         }
+        Role::Compiler => serve_compiler().map_err(|error| error.to_string()),
+        Role::Interpreters => tally_wasm::compile_interpreters().map_err(|error| error.to_string()),
         Role::Queue => serve_queue(&args.queue).map_err(|error| error.to_string()),
         // A pod gets its settings from environment variables, a child process of the supervisor from a line on standard
         // input.
@@ -88,6 +90,8 @@ fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
         | Role::Supervisor
         | Role::ControlPlane
         | Role::Queue
+        | Role::Compiler
+        | Role::Interpreters
         | Role::Agent
         | Role::Keeper
         | Role::NodeAgent

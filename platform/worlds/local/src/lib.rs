@@ -52,5 +52,6 @@ pub use state::{State, StateFile};
 pub use supervisor::serve as serve_supervisor;
 pub use tally_embedded::DiskFault;
 pub use tally_process::Error as ChildError;
+pub use tally_process::compiler::serve as serve_compiler;
 pub use tally_wire::services::harm::What;
 pub use tally_wire::services::{Harm as MemberHarm, HarmCount, Vitals};

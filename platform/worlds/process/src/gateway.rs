@@ -10,6 +10,7 @@ use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
 use tally_runtime::{Inbox, inbox};
 use tokio::sync::mpsc;
 
+use crate::compiler::check_in_child;
 use crate::large_answers::{self, LARGE_ANSWER_CAPACITY, LargeAnswer, MAX_KEPT_BYTES};
 use crate::registry::StoredRegistry;
 use crate::{RoleContext, World, id_secret};
@@ -24,7 +25,12 @@ pub fn start<W: World>(
     mut handle_events: mpsc::Receiver<GatewayEvent>,
 ) {
     let store = Arc::clone(&context.ports.metadata);
-    let registry = StoredRegistry::new(store, context.clock, context.platform.timing.retention);
+    let registry = StoredRegistry::new(
+        store,
+        context.clock,
+        context.platform.timing.retention,
+        check_in_child,
+    );
     let token = std::env::var_os(TOKEN_VARIABLE).map(|token| token.to_string_lossy().trim().to_owned());
     // Users may not deploy under the names of functions that the platform's configuration defines.
     handle.reserve_synthetic(context.platform.functions.keys().cloned().collect());

@@ -26,6 +26,7 @@
 pub mod admin;
 pub mod autoscaler;
 mod calls;
+pub mod compiler;
 mod context;
 mod depths;
 mod error;

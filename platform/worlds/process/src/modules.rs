@@ -9,7 +9,7 @@ use tally_model::NodeId;
 use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
-use tally_wasm::{image_bytes, version_of};
+use tally_wasm::{engine_name, image_bytes, version_of};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, broadcast};
 
 use crate::guests::Module;
@@ -30,6 +30,8 @@ const MAX_CONCURRENT_LOADS: usize = 2;
 const CHUNK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Requests for one chunk before the call goes back to the scheduler.
 const CHUNK_ATTEMPTS: usize = 6;
+
+const NOT_SENT: &str = "the scheduler did not send it";
 
 /// A cache entry, which is empty until its module is compiled. Concurrent calls wait for the same load.
 type ModuleCell = Arc<OnceCell<Arc<Module>>>;
@@ -116,10 +118,15 @@ impl Modules {
         let _load_permit = self.load_permits.acquire().await;
         let mut module = Vec::new();
         for index in 0..=MAX_MODULE_BYTES / CHUNK_BYTES {
-            let chunk = self
-                .fetch_chunk(version, index as u32)
-                .await
-                .ok_or("the scheduler did not send it")?;
+            let chunk = self.fetch_chunk(version, index as u32).await.ok_or(NOT_SENT)?;
+            if chunk.engine != engine_name() {
+                return Err(format!(
+                    "the scheduler runs functions with `{:.60}` and this member with `{}`; all need the same build and architecture",
+                    chunk.engine,
+                    engine_name()
+                ));
+            }
+            let chunk = chunk.bytes.ok_or(NOT_SENT)?;
             module.extend_from_slice(&chunk);
             // Only the last chunk is short; it may be empty.
             if chunk.len() < CHUNK_BYTES {
@@ -140,13 +147,14 @@ impl Modules {
         compiled.await.map_err(|error| error.to_string())?
     }
 
-    async fn fetch_chunk(&self, version: Version, index: u32) -> Option<Vec<u8>> {
+    async fn fetch_chunk(&self, version: Version, index: u32) -> Option<ModuleChunk> {
         let mut chunks = self.chunks.subscribe();
         // A chunk without bytes is a request for them.
         let request = Packet::Module(ModuleChunk {
             version,
             index,
             bytes: None,
+            engine: engine_name(),
         });
 
         for _ in 0..CHUNK_ATTEMPTS {
@@ -154,10 +162,54 @@ impl Modules {
             let deadline = tokio::time::Instant::now() + CHUNK_TIMEOUT;
             while let Ok(Ok(chunk)) = tokio::time::timeout_at(deadline, chunks.recv()).await {
                 if chunk.version == version && chunk.index == index {
-                    return chunk.bytes;
+                    return Some(chunk);
                 }
             }
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_wasm::ECHO_MODULE;
+
+    use super::*;
+
+    struct Requests(tokio::sync::mpsc::Sender<ModuleChunk>);
+
+    impl Transport for Requests {
+        fn send(&self, _: NodeId, payload: Vec<u8>) {
+            if let Ok(Packet::Module(request)) = tally_wire::decode(&payload) {
+                self.0.try_send(request).unwrap();
+            }
+        }
+
+        fn route(&self, _: NodeId, _: Option<String>) {}
+    }
+
+    /// A scheduler of an earlier release names no engine.
+    #[tokio::test]
+    async fn a_member_takes_a_module_only_from_a_scheduler_with_its_engine() {
+        for (engine, is_taken) in [
+            (engine_name(), true),
+            (engine_name() + "64", false),
+            (String::new(), false),
+        ] {
+            let (sender, mut requests) = tokio::sync::mpsc::channel(CHUNK_ATTEMPTS);
+            let modules = Modules::new(Requests(sender));
+            let scheduler = async {
+                let request = requests.recv().await.unwrap();
+                assert_eq!(request.engine, engine_name());
+                let bytes = Some(ECHO_MODULE.to_vec());
+                modules.receive_chunk(ModuleChunk {
+                    bytes,
+                    engine,
+                    ..request
+                });
+            };
+            let (module, ()) = tokio::join!(modules.get(version_of(ECHO_MODULE)), scheduler);
+            assert_eq!(module.is_some(), is_taken);
+        }
     }
 }

@@ -21,7 +21,7 @@ use tally_model::function::{Function, Version};
 use tally_model::{Instant, Precondition, Put, Versioned};
 use tally_ports::{Clock, MetadataStore};
 use tally_runtime::SystemClock;
-use tally_wasm::{Program, embed_variables, salt_of, version_of};
+use tally_wasm::{embed_variables, salt_of, version_of};
 use tokio::sync::Mutex;
 
 /// The size of a chunk, which fits both a packet and a request to etcd. The last chunk of a module is shorter, and may
@@ -69,6 +69,8 @@ fn unchanged<T>(read: Option<&Record<T>>) -> Precondition {
     })
 }
 
+type CheckModule = fn(&[u8]) -> Result<(), RegistryError>;
+
 /// One gateway's access to the functions.
 #[derive(Debug)]
 pub(crate) struct StoredRegistry<M> {
@@ -78,17 +80,20 @@ pub(crate) struct StoredRegistry<M> {
     /// it.
     retention: Duration,
     max_bytes: usize,
+    /// Tells whether a module can run. It blocks.
+    check: CheckModule,
     /// Lets this gateway make one change at a time, which bounds the memory for compiling modules.
     change_lock: Mutex<()>,
 }
 
 impl<M: MetadataStore> StoredRegistry<M> {
-    pub(crate) fn new(store: Arc<M>, clock: SystemClock, retention: Duration) -> Self {
+    pub(crate) fn new(store: Arc<M>, clock: SystemClock, retention: Duration, check: CheckModule) -> Self {
         Self {
             store,
             clock,
             retention,
             max_bytes: MAX_STORED_BYTES,
+            check,
             change_lock: Mutex::new(()),
         }
     }
@@ -285,12 +290,9 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                 http,
                 variables,
             } = deployment;
-            // Compile only to validate: workers and replicas compile the module for themselves.
-            let checked = tokio::task::spawn_blocking(move || Program::compile(&module).map(|_| module));
-            let module = checked
-                .await
-                .map_err(unavailable)?
-                .map_err(|error| RegistryError::BadModule(error.to_string()))?;
+            let check = self.check;
+            let checked = tokio::task::spawn_blocking(move || check(&module).map(|()| module));
+            let module = checked.await.map_err(unavailable)??;
 
             // A version is the digest of the module with its variables and a salt. Reuse the current salt, which is in
             // the first chunk, so that an unchanged deployment keeps its version.
@@ -443,8 +445,12 @@ mod tests {
     async fn a_full_store_drops_only_unnamed_modules_whose_retention_is_over() {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
-        let mut registry =
-            StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::from_hours(1));
+        let mut registry = StoredRegistry::new(
+            Arc::clone(&store),
+            SystemClock::start(),
+            Duration::from_hours(1),
+            |_| Ok(()),
+        );
         registry.max_bytes = 2 * module(1).module.len();
 
         let old = registry.deploy("f", module(1)).await.unwrap().version;
@@ -473,7 +479,9 @@ mod tests {
     async fn variables_belong_to_a_version_that_does_not_reveal_them() {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
-        let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO);
+        let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
+            Ok(())
+        });
         let deploy = async |name: &str, value: &str| {
             let mut deployment = module(1);
             deployment.variables.set("KEY", value).unwrap();
@@ -497,8 +505,11 @@ mod tests {
     async fn concurrent_changes_of_two_gateways_take_effect_one_after_the_other() {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
-        let [one, other] =
-            [(); 2].map(|()| StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO));
+        let [one, other] = [(); 2].map(|()| {
+            StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
+                Ok(())
+            })
+        });
 
         let (first, second) = tokio::join!(one.deploy("f", module(1)), other.deploy("f", module(2)));
         let current = one.get("f").await.unwrap().unwrap();
@@ -518,7 +529,9 @@ mod tests {
     async fn a_delayed_eviction_spares_a_module_that_was_deployed_again() {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
-        let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO);
+        let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
+            Ok(())
+        });
         let version = registry.deploy("f", module(1)).await.unwrap().version;
 
         for has_begun in [false, true] {

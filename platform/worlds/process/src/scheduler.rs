@@ -9,6 +9,7 @@ use tally_ports::{Clock, Queue, Transport};
 use tally_roles::packet::{ModuleChunk, Packet};
 use tally_roles::scheduler::{Command, Event, Scheduler};
 use tally_runtime::{Inbox, inbox};
+use tally_wasm::engine_name;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::registry::read_chunk;
@@ -140,6 +141,12 @@ async fn serve_modules<W: World>(
 ) {
     // Ends at shutdown (the outer option) or when the channel closes (the inner one).
     while let Some(Some((member, mut chunk))) = context.shutdown.run_until_cancelled(requests.recv()).await {
+        let theirs = std::mem::replace(&mut chunk.engine, engine_name());
+        if theirs != chunk.engine {
+            tracing::warn!(%member, theirs, ours = chunk.engine, "a member with another engine gets no module");
+            streams.send(member, tally_wire::encode(&Packet::Module(chunk)));
+            continue;
+        }
         let Ok(bytes) = read_chunk(&*context.ports.metadata, chunk.version, chunk.index).await else {
             // The store failed; the member will repeat its request.
             continue;
@@ -154,7 +161,7 @@ async fn serve_modules<W: World>(
     }
 }
 
-/// TriggerParsing calls that wait for the scheduler, by number. Their count is bounded by the channel they come through.
+/// Trigger calls that wait for the scheduler, by number. Their count is bounded by the channel they come through.
 #[derive(Clone, Debug, Default)]
 struct PendingTriggers {
     waiting: Arc<Mutex<BTreeMap<u64, oneshot::Sender<u64>>>>,

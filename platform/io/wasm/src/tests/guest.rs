@@ -14,6 +14,11 @@ pub(crate) const CGI_ENVIRONMENT: &str = "(call $write (i32.const 1) (i32.const 
 /// A command that runs `body`. It has a buffer at address 64 that begins with `data`: `$read` fills it from standard
 /// input and returns the length, and `$write` writes so many bytes of it to a descriptor.
 pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
+    guest_with("", data, body)
+}
+
+/// The same with further `definitions`, such as functions.
+pub(crate) fn guest_with(definitions: &str, data: &str, body: &str) -> Vec<u8> {
     let text = format!(
         r#"(module
             (import "wasi_snapshot_preview1" "fd_read" (func $fd_read (param i32 i32 i32 i32) (result i32)))
@@ -34,6 +39,7 @@ pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
             (func $write (param $fd i32) (param $length i32)
                 (i32.store (i32.const 4) (local.get $length))
                 (drop (call $fd_write (local.get $fd) (i32.const 0) (i32.const 1) (i32.const 8))))
+            {definitions}
             (func $main (export "_start") {body}))"#
     );
     wat::parse_str(text).unwrap()
@@ -41,11 +47,10 @@ pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
 
 /// An endless loop of instructions that cost fuel but hardly any time.
 pub(crate) fn endless_loop() -> String {
-    format!("(loop {} (br 0))", "(drop (f32.const 0))".repeat(200))
+    format!("(loop {} (br 0))", "(drop (f32.const 0))".repeat(1_000))
 }
 
-/// An endless loop whose fuel lasts for minutes, because its branch moves a thousand values for one unit.
+/// An endless loop whose fuel lasts for seconds, because each round costs only one instruction.
 pub(crate) fn slow_loop() -> String {
-    let (values, types) = ("(i64.const 0)".repeat(1000), "i64 ".repeat(1000));
-    format!("{values} (loop (param {types}) (i64.const 0) (br 0))")
+    "(loop (br 0))".to_owned()
 }

@@ -87,6 +87,10 @@ pub(crate) enum Role {
     NodeAgent,
     /// Passes operations to the `driver` of an experiment.
     Driver,
+    /// Compiles the module on standard input, for a gateway.
+    Compiler,
+    /// Compiles the installed interpreters into the cache, for the pods' image.
+    Interpreters,
     /// A durable queue server that speaks the JSON protocol of SQS.
     Queue,
 }
