@@ -26,6 +26,7 @@ from typing import NamedTuple
 from figures import ROUNDS, median_and_range, row
 
 CLIENTS = 32
+EXPORT_SECTION = 7
 REPEATS = 7
 LOAD_ROUNDS = 15
 LOAD_SECONDS = 1
@@ -74,6 +75,7 @@ class Load(NamedTuple):
 class Costs(NamedTuple):
     """What one start of a server measured, as far as it applies; times are in milliseconds."""
 
+    deploy: float | None = None
     from_zero: float | None = None
     new_module: float | None = None
     warm: float | None = None
@@ -95,8 +97,26 @@ def score(port: int) -> None:
 
 
 def version(module: bytes, number: int) -> bytes:
-    """A custom section makes it another module."""
-    return module + bytes([0, 3, 0]) + number.to_bytes(2)
+    """Another name for a further export of its memory makes it another module, which shares no compiled code with the others."""
+    start = len(b"\0asm\1\0\0\0")
+    while True:
+        size, content = split_number(module[start + 1 :])
+        if module[start] == EXPORT_SECTION:
+            break
+        start = len(module) - len(content) + size
+    count, exports = split_number(content[:size])
+    exports = padded_number(count + 1) + exports + b"\x04%04x\x02\0" % number
+    return module[: start + 1] + padded_number(len(exports)) + exports + content[size:]
+
+
+def split_number(data: bytes) -> tuple[int, bytes]:
+    """The number in LEB128 with which `data` begins, and the rest."""
+    length = next(index for index, byte in enumerate(data) if byte < 0x80) + 1
+    return sum((byte & 0x7F) << 7 * index for index, byte in enumerate(data[:length])), data[length:]
+
+
+def padded_number(number: int) -> bytes:
+    return bytes([number & 0x7F | 0x80, number >> 7 & 0x7F | 0x80, number >> 14])
 
 
 def millis(action: Callable[[], object]) -> float:
@@ -173,10 +193,15 @@ def warm(port: int, folder: str) -> tuple[float, float]:
 
 
 @contextlib.contextmanager
-def platform(tally: Path, protocol: str, may_scale: bool = False) -> Iterator[tuple[int, str]]:
-    """One set for each layer, as each peer has one process; or the shared pool of a plain `tally up`."""
+def platform(tally: Path, protocol: str, may_scale: bool = False, keeps_code: bool = False) -> Iterator[tuple[int, str]]:
+    """One set for each layer, as each peer has one process; or the shared pool of a plain `tally up`.
+
+    Unless it `keeps_code`, it begins with an empty cache of compiled code.
+    """
     with tempfile.TemporaryDirectory() as folder:
-        run = partial(subprocess.check_output, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder, "TALLY_DEPLOY_TOKEN": TOKEN})
+        cache = {} if keeps_code else {"XDG_CACHE_HOME": folder}
+        environment = {**os.environ, **cache, "TALLY_STATE_DIR": folder, "TALLY_DEPLOY_TOKEN": TOKEN}
+        run = partial(subprocess.check_output, cwd=folder, env=environment)
         url = run([tally, "-q", "up", *([] if may_scale else ["steady"]), "--protocol", protocol])
         try:
             yield int(os.fsdecode(url).split(":")[-1]), folder
@@ -189,14 +214,14 @@ def measure_platform(tally: Path, protocol: str, module: bytes, primes: bytes) -
         send(port, "PUT", "score", module)
         from_zero = millis(partial(score, port))
 
-        uncached = []
+        deployments, uncached = [], []
         for number in range(REPEATS):
-            send(port, "PUT", "score", version(module, number))
+            deployments.append(millis(partial(send, port, "PUT", "score", version(module, number))))
             uncached.append(millis(partial(score, port)))
 
         send(port, "PUT", "primes", primes)
         sieve = median_millis(partial(send, port, "POST", "primes", LIMIT.encode(), PRIMES))
-        return Costs(from_zero, statistics.median(uncached), *warm(port, folder), sieve)
+        return Costs(statistics.median(deployments), from_zero, statistics.median(uncached), *warm(port, folder), sieve)
 
 
 def first_response(server: subprocess.Popen[bytes], port: int) -> None:
@@ -224,7 +249,7 @@ def peer(command: str, files: dict[str, str] = PEER_FILES) -> Iterator[tuple[sub
 
 def measure_peer(command: str) -> Costs:
     with peer(command) as (server, port, folder):
-        return Costs(millis(partial(first_response, server, port)), None, *warm(port, folder))
+        return Costs(None, millis(partial(first_response, server, port)), None, *warm(port, folder))
 
 
 def in_turns(servers: dict[str, Callable[[], Load]]) -> dict[str, list[Load]]:
@@ -324,15 +349,17 @@ def measure_many(tally: Path, module: bytes) -> None:
         row(count, median_and_range(percent, 1), median_and_range(memory))
 
 
-def measure_plain(tally: Path, modules: Path) -> None:
+def measure_plain(tally: Path, older: Path | None, modules: Path) -> None:
     module, primes = ((modules / f"{name}.wasm").read_bytes() for name in ("score", "primes"))
     servers = {f"`{name}`": partial(measure_platform, tally, name, module, primes) for name in ("none", "direct", "pbft")}
+    if older:
+        servers["`none`, older binary"] = partial(measure_platform, older, "none", module, primes)
     servers |= {name: partial(measure_peer, command) for name, command in PEERS.items()}
     servers["wasmtime, in process"] = partial(measure_wasmtime, primes)
     rounds = [{name: measure() for name, measure in servers.items()} for _ in range(ROUNDS)]
 
-    print("| | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |")
-    print("|---|--:|--:|--:|--:|--:|")
+    print("| | deploy, ms | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |")
+    print("|---" + "|--:" * len(Costs._fields) + "|")
     for name in servers:
         cells = []
         for figure in Costs._fields:
@@ -352,13 +379,13 @@ def main() -> None:
     parser.add_argument("tally", type=absolute)
     parser.add_argument("modules", type=absolute)
     parser.add_argument("--http", action="store_true", help="instead compare HTTP functions with plain calls and peers")
-    parser.add_argument("--older", type=absolute, help="with --http: also compare them with the plain calls of this binary")
+    parser.add_argument("--older", type=absolute, help="also measure the plain calls of this binary")
     arguments = parser.parse_args()
 
     if arguments.http:
         measure_http(arguments.tally, arguments.older, arguments.modules)
     else:
-        measure_plain(arguments.tally, arguments.modules)
+        measure_plain(arguments.tally, arguments.older, arguments.modules)
 
 
 if __name__ == "__main__":

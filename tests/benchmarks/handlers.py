@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures handlers in JavaScript and Python beside their peers:  tests/benchmarks/handlers.py TALLY [--rounds N]
+"""Measures handlers in JavaScript and Python beside their peers:  tests/benchmarks/handlers.py TALLY [--rounds N] [--older TALLY INTERPRETERS]
 
 Needs the interpreters, functions-framework from PyPI and workerd from npm. A peer runs the same file as Tally, and every response is
-checked.
+checked. Tally compiles an interpreter once for a machine, which is not counted.
 """
 
 import argparse
@@ -105,14 +105,15 @@ def warm_costs(port: int, folder: str) -> tuple[float, float, float, float]:
     return warm, sieve, under_load(port, folder, PATH).per_cpu_second, mebibytes(folder)
 
 
-def measure_platform(tally: Path, protocol: str, file: str) -> Costs:
-    with platform(tally, protocol) as (port, folder):
+def measure_platform(tally: Path, protocol: str, file: str, interpreters: Path | None = None) -> Costs:
+    with platform(tally, protocol, keeps_code=True) as (port, folder):
+        environment = {**os.environ, "TALLY_STATE_DIR": folder} | ({"TALLY_INTERPRETERS": str(interpreters)} if interpreters else {})
 
         def deploy(number: int) -> float:
             """Empty lines make it another module."""
             Path(folder, file).write_text(FILES[file] + "\n" * number)
             command = [str(tally), "-q", "deploy", "score", file, "--http"]
-            return millis(partial(subprocess.check_output, command, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder}))
+            return millis(partial(subprocess.check_output, command, cwd=folder, env=environment))
 
         deployment = deploy(0)
         from_zero = millis(partial(call, port))
@@ -139,15 +140,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=absolute)
     parser.add_argument("--rounds", type=int, default=ROUNDS)
+    parser.add_argument("--older", type=absolute, nargs=2, metavar=("TALLY", "INTERPRETERS"), help="also measure this release")
     arguments = parser.parse_args()
     # The servers run in other directories.
     if interpreters := os.environ.get("TALLY_INTERPRETERS"):
         os.environ["TALLY_INTERPRETERS"] = str(absolute(interpreters))
 
+    subprocess.check_call([arguments.tally, "serve", "interpreters"])
     servers = {}
     for language, (file, peer_name, command) in LANGUAGES.items():
         for protocol in ("none", "pbft"):
             servers[f"{language}, `{protocol}`"] = partial(measure_platform, arguments.tally, protocol, file)
+            if arguments.older:
+                older, its_interpreters = arguments.older
+                servers[f"{language}, `{protocol}`, older"] = partial(measure_platform, older, protocol, file, its_interpreters)
         servers[f"{language}, {peer_name}"] = partial(measure_peer, command)
     rounds = []
     for number in range(arguments.rounds):
