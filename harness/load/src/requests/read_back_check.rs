@@ -57,6 +57,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) identity: Identity,
     /// Whether every run reads the same keys, also if a mark tells its items apart.
     pub(crate) has_planned_key: bool,
+    /// Whether it seeks a random value.
+    pub(crate) seeks_random_value: bool,
     /// Whether the check uses no unique placeholder. In a load without steps, a later write to the same item can then
     /// hide a lost one.
     pub(crate) writes_may_share_item: bool,
@@ -207,6 +209,8 @@ impl ReadBackCheck {
         Ok(Some(Self {
             identity: sources.identity(&key, &varying(&sought)),
             has_planned_key: sources.is_planned(&key),
+            seeks_random_value: (sources.with_sources(varying(&sought)).iter())
+                .any(|name| matches!(name, Name::Generated(_))),
             key_variables: variable_indices(key.iter(), scope).collect(),
             variables: variable_indices(all_placeholders.iter(), scope).collect(),
             may_be_search: compares_unsent_value && !request_placeholders.iter().any(is_unique),

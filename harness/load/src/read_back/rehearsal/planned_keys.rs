@@ -55,6 +55,8 @@ impl Rehearsal<'_> {
             if keys.first().is_none_or(wants_absence) {
                 continue;
             }
+            // A user's random values depend on when it gets its turns. So they are not known yet, and any old item may have them.
+            let is_unpredictable = load.scenario.is_some() && check.seeks_random_value;
             let old_item = std::cell::Cell::new(None);
             reader.transport.send(
                 keys.len(),
@@ -72,9 +74,11 @@ impl Rehearsal<'_> {
                     .0
                     {
                         Found::Kept | Found::Doubled => true,
-                        found => {
-                            is_counted && found == Found::Changed && !outcome::looks_unwritten(check, reply)
+                        Found::Changed if is_counted => !outcome::looks_unwritten(check, reply),
+                        Found::Changed | Found::Gone if is_unpredictable => {
+                            !outcome::looks_unwritten(check, reply)
                         }
+                        _ => false,
                     };
                     if Empty::of(&check.request, reply).is_none()
                         && (holds(&planned.first) || planned.later.iter().any(holds))

@@ -64,6 +64,8 @@ enum Title {
     NumberedId,
     /// The route and `n`, as every run sends them.
     Number,
+    /// A random text that is too short for a mark, and so the same in every run.
+    Short,
     Plain,
 }
 
@@ -193,7 +195,13 @@ impl Shape {
                 _ if matches!(flow, Appends | Flow::AppendsAndRemoves) => Title::Text,
                 _ => pick(
                     random,
-                    &[Title::Id, Title::NumberedId, Title::Number, Title::Plain],
+                    &[
+                        Title::Id,
+                        Title::NumberedId,
+                        Title::Number,
+                        Title::Short,
+                        Title::Plain,
+                    ],
                 ),
             },
             // Nothing tells a filtered page from a listing if it has its cursor from the start.
@@ -229,6 +237,7 @@ impl Shape {
                 Title::Id => "{{ id }}".to_owned(),
                 Title::NumberedId => "{{ id }}-{{ random(100000, 999999) }}".to_owned(),
                 Title::Number => format!("{}-{{{{ n }}}}", &route[..6]),
+                Title::Short => "{{ text(8) }}".to_owned(),
                 Title::Plain => "plain".to_owned(),
             };
             let colour = if self.flow == Flow::Recolours {

@@ -188,3 +188,24 @@ fn a_loop_that_the_service_ends_is_not_held_to_the_length_that_it_had_in_the_reh
         assert_eq!(verdict(&report), expected, "{shape:?}: {doubts:?}");
     }
 }
+
+#[test]
+fn random_values_that_an_earlier_run_has_left_are_no_evidence() {
+    for (has_earlier_run, defect, expected) in [
+        (false, None, Exit::Pass),
+        (false, Some(Defect::StoresNothingUnderLoad), Exit::Unsafe),
+        (true, Some(Defect::StoresNothingUnderLoad), Exit::Inconclusive),
+    ] {
+        let shape = Shape {
+            key: Key::Number,
+            title: Title::Short,
+            has_victim: false,
+            ..plain(Flow::Nothing, 9)
+        };
+        let notes = Notes::of(&shape);
+        if has_earlier_run {
+            notes.run("earlier-1", None);
+        }
+        assert_eq!(verdict(&notes.run("later-1", defect)), expected, "{shape:?}");
+    }
+}
