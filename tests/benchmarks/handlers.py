@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from figures import ROUNDS, median_and_range, row
-from functions import PEER_FILES, POINTS, absolute, millis, peer, platform, under_load
+from functions import PEER_FILES, POINTS, TOKEN, absolute, millis, peer, platform, under_load
 
 PATH = "/fn/score"
 WARM_CALLS = 101
@@ -107,7 +107,9 @@ def warm_costs(port: int, folder: str) -> tuple[float, float, float, float]:
 
 def measure_platform(tally: Path, protocol: str, file: str, interpreters: Path | None = None) -> Costs:
     with platform(tally, protocol, keeps_code=True) as (port, folder):
-        environment = {**os.environ, "TALLY_STATE_DIR": folder} | ({"TALLY_INTERPRETERS": str(interpreters)} if interpreters else {})
+        environment = {**os.environ, "TALLY_STATE_DIR": folder, "TALLY_DEPLOY_TOKEN": TOKEN}
+        if interpreters:
+            environment["TALLY_INTERPRETERS"] = str(interpreters)
 
         def deploy(number: int) -> float:
             """Empty lines make it another module."""

@@ -34,12 +34,15 @@ BODY_BYTES = 256 << 10
 # More than the store keeps of large requests and responses.
 REQUESTS = 256
 CLIENTS = 64
+# Compiling so many takes nearly all the memory that is allowed.
+FUNCTIONS_THAT_FIT = 350
 
 
 def limit_mib(role: str) -> int:
     if role not in MANIFESTS:
         return MEMBER_MIB
-    return int(re.findall(r"limits:.*memory: (\d+)Mi", (DEPLOY / MANIFESTS[role]).read_text())[0])
+    size, unit = re.findall(r"limits:.*memory: (\d+)([MG])i", (DEPLOY / MANIFESTS[role]).read_text())[0]
+    return int(size) << (10 if unit == "G" else 0)
 
 
 def free_address() -> str:
@@ -76,10 +79,10 @@ def section(kind: int, entries: list[bytes]) -> bytes:
     return bytes([kind]) + number(len(content)) + content
 
 
-def largest_module(variant: int) -> bytes:
-    """Almost 16 MiB of instructions that grow most when they are compiled. It fills all of its 64 MiB twenty times."""
+def wasteful_module(variant: int, functions: int) -> bytes:
+    """Functions of 8 KiB, of instructions that grow most when they are compiled. It fills all of its 64 MiB twenty times."""
     fill = b"\x41\x00\x41" + bytes([variant]) + b"\x41" + number(64 << 20) + b"\xfc\x0b\x00"
-    bodies = [b"\0" + fill * 20 + b"\x0b"] + [b"\0" + b"\x10\x00" * (32 << 10) + b"\x0b"] * 255
+    bodies = [b"\0" + fill * 20 + b"\x0b"] + [b"\0" + b"\x10\x00" * (4 << 10) + b"\x0b"] * functions
     return b"".join(
         [
             b"\0asm\1\0\0\0",
@@ -118,6 +121,8 @@ def start_roles(tally: Path, folder: Path, processes: dict[str, subprocess.Popen
     environment.pop("TALLY_DEPLOY_TOKEN", None)
     for role in ("queue", "gateway", "scheduler", "worker"):
         own = {"TALLY_HEALTH": free_address(), "TALLY_GRPC": worker if role == "worker" else free_address()}
+        # As in pods, each compiles for itself.
+        own["XDG_CACHE_HOME"] = os.devnull
         processes[role] = subprocess.Popen([tally, "serve", role], cwd=folder, env=environment | own, stdout=subprocess.DEVNULL)
         expect(send(own["TALLY_HEALTH"], "GET", "/readyz"), 200)
 
@@ -147,8 +152,9 @@ def reach_limits(gateway: str, mirror: bytes) -> None:
         expect(reflect(0), 410)
         expect(reflect(REQUESTS - 1), 200, body)
 
+        expect(send(gateway, "PUT", "/v1/functions/too-large", wasteful_module(0, 2_000)), 400)
         for variant in range(4):
-            expect(send(gateway, "PUT", f"/v1/functions/large-{variant}", largest_module(variant)), 200)
+            expect(send(gateway, "PUT", f"/v1/functions/large-{variant}", wasteful_module(variant, FUNCTIONS_THAT_FIT)), 200)
         for reply in pool.map(call, range(8)):
             expect(reply, 200, b"")
 
@@ -157,8 +163,11 @@ def record_peaks(processes: dict[str, subprocess.Popen[bytes]], peaks: dict[str,
     """Only anonymous memory counts: at a pod's limit, the kernel drops the pages of files."""
     while not is_over.wait(0.02):
         for role, process in processes.items():
-            for kilobytes in re.findall(r"RssAnon:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text()):
-                peaks[role] = max(peaks.get(role, 0), int(kilobytes) >> 10)
+            with contextlib.suppress(OSError):
+                # The gateway's compiler is in its pod.
+                children = [child for path in Path(f"/proc/{process.pid}/task").glob("*/children") for child in path.read_text().split()]
+                status = "".join(Path(f"/proc/{each}/status").read_text() for each in [str(process.pid), *children])
+                peaks[role] = max(peaks.get(role, 0), sum(map(int, re.findall(r"Rss(?:Anon|Shmem):\s*(\d+)", status))) >> 10)
 
 
 def main(tally: Path, modules: Path) -> bool:

@@ -49,7 +49,7 @@ spec:
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:
           requests: {cpu: 100m, memory: 64Mi}
-          limits: {cpu: "2", memory: 512Mi}
+          limits: {cpu: "2", memory: 1Gi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
         - {name: config, mountPath: /etc/tally, readOnly: true}

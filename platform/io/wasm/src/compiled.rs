@@ -100,6 +100,19 @@ impl Compiled {
         Ok(compiled)
     }
 
+    /// The size of its machine code and its data. The engine has the data twice, as it maps a copy for each call.
+    pub(crate) fn bytes(&self) -> usize {
+        let modules = [&self.code]
+            .into_iter()
+            .chain(&self.memory)
+            .map(|code| &code.module);
+        let bytes = |module: &Module| {
+            let image = module.image_range();
+            2 * (image.end.addr() - image.start.addr()) - module.text().len()
+        };
+        modules.map(bytes).sum()
+    }
+
     /// Runs the `exports` in turn in a new instance. Returns its store, and its memory unless an export did not return.
     pub(crate) fn run(&self, guest: Guest, exports: &[&str]) -> (Store<Guest>, Result<Memory, Error>) {
         let mut store = Store::new(self.code.module.engine(), guest);

@@ -53,12 +53,6 @@ fn find_section(module: &[u8]) -> Option<&[u8]> {
         .find_map(|(_, content)| content.strip_prefix(SECTION_NAME))
 }
 
-/// The bytes that a module's image takes once it is unpacked; 0 if it has none.
-pub fn image_bytes(module: &[u8]) -> usize {
-    let size = find_section(module).and_then(split_leb128);
-    size.map_or(0, |(size, _)| size.min(MAX_IMAGE_BYTES))
-}
-
 /// The interpreter with an image, whose memory replaces the interpreter's own data.
 pub(crate) fn with_image(interpreter: &[u8], files: &Files, memory: &[u8]) -> io::Result<Vec<u8>> {
     let mut module = MODULE_HEADER.to_vec();

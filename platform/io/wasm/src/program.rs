@@ -93,6 +93,11 @@ impl Program {
         })
     }
 
+    /// The memory that it holds between calls. Code that it shares with other handlers counts in full.
+    pub fn resident_bytes(&self) -> usize {
+        self.compiled.bytes() + self.files.as_ref().map_or(0, |files| files.packed().len())
+    }
+
     /// Runs the command to its end, or until it has used `cpu_time` or lasted four times as long. A failure of the guest
     /// is an outcome.
     ///

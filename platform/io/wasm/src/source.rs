@@ -48,7 +48,7 @@ pub enum ReadError {
     )]
     NeedsBundling,
     /// The directory has no handler, or several.
-    #[error("a directory needs exactly one of handler.js, handler.mjs and handler.py")]
+    #[error("a directory needs exactly one of handler.js, handler.mjs and handler.py, or else a main.py")]
     NoHandler,
     /// The handler's files cannot be collected.
     #[error(transparent)]
@@ -148,6 +148,8 @@ fn find_handler(directory: &Path) -> Result<PathBuf, ReadError> {
     let mut handlers = candidates.filter(|path| path.is_file());
     match (handlers.next(), handlers.next()) {
         (Some(handler), None) => Ok(handler),
+        // The name that functions-framework looks for.
+        (None, _) if directory.join("main.py").is_file() => Ok(directory.join("main.py")),
         _ => Err(ReadError::NoHandler),
     }
 }

@@ -1,11 +1,12 @@
 //! Compiles a module that is being deployed, in a process of its own.
 //!
-//! A compilation cannot be interrupted, and its time and memory depend on the module. So the kernel limits it, and a module that
-//! exceeds a limit takes only that process with it. The code stays in the machine's cache, where its members find it.
+//! A compilation cannot be interrupted, and its time and memory depend on the module. So a module that exceeds a limit
+//! ends that process, and is refused. The code stays in the machine's cache, where its members find it.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, Signal, setrlimit};
 use tally_http::RegistryError;
@@ -13,6 +14,9 @@ use tally_wasm::{BadModule, Program};
 
 /// Less than clients wait for a deployment, and than a set may be silent while its members compile for themselves.
 const MAX_CPU_SECONDS: u64 = 45;
+/// The pods of a gateway and of a member have room for this.
+const MAX_COMPILER_BYTES: usize = 512 << 20;
+const MEMORY_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Checks that `module` can run, with `tally serve compiler`.
 pub(crate) fn check_in_child(module: &[u8]) -> Result<(), RegistryError> {
@@ -58,7 +62,22 @@ pub fn serve() -> io::Result<()> {
     }
     let mut module = Vec::new();
     io::stdin().read_to_end(&mut module)?;
-    match Program::compile(&module) {
+    // The kernel could limit only the addresses, of which the engine reserves gigabytes.
+    let compiling = std::thread::spawn(move || Program::compile(&module));
+    while !compiling.is_finished() {
+        if tally_supervisor::own_resident_bytes() > MAX_COMPILER_BYTES as u64 {
+            let limit = MAX_COMPILER_BYTES >> 20;
+            return write!(
+                io::stdout(),
+                "compiling the module takes more than {limit} MiB of memory; make it smaller"
+            );
+        }
+        std::thread::sleep(MEMORY_CHECK_INTERVAL);
+    }
+    match compiling
+        .join()
+        .map_err(|_| io::Error::other("the compiler panicked"))?
+    {
         Ok(_) => Ok(()),
         Err(BadModule::Host(error)) => Err(io::Error::other(error)),
         Err(refusal) => write!(io::stdout(), "{refusal}"),

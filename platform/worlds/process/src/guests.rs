@@ -20,12 +20,12 @@ pub(crate) struct Module {
 }
 
 impl Module {
-    pub(crate) fn compile(module: &[u8], memory_permit: OwnedSemaphorePermit) -> Result<Arc<Self>, String> {
-        Ok(Arc::new(Self {
-            program: Program::compile(module).map_err(|error| error.to_string())?,
+    pub(crate) fn new(program: Program, memory_permit: OwnedSemaphorePermit) -> Arc<Self> {
+        Arc::new(Self {
+            program,
             call_permits: Semaphore::new(CALLS_PER_MODULE),
             _memory_permit: memory_permit,
-        }))
+        })
     }
 }
 
@@ -116,7 +116,7 @@ mod tests {
             .try_acquire_many(CALLS_PER_MEMBER as u32)
             .unwrap();
         let memory_permit = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
-        let module = Module::compile(ECHO_MODULE, memory_permit).unwrap();
+        let module = Module::new(Program::compile(ECHO_MODULE).unwrap(), memory_permit);
         let call = Call {
             name: "echo".to_owned(),
             version: version_of(ECHO_MODULE),

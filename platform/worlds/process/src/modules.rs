@@ -9,7 +9,7 @@ use tally_model::NodeId;
 use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
-use tally_wasm::{engine_name, image_bytes, version_of};
+use tally_wasm::{Program, engine_name, version_of};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, broadcast};
 
 use crate::guests::Module;
@@ -17,10 +17,11 @@ use crate::registry::CHUNK_BYTES;
 
 /// The most cached modules.
 const MAX_CACHED: usize = 256;
-/// Bytes of all modules that are being compiled, cached or called: two of the largest with their variables.
-const MAX_RESIDENT_BYTES: usize = 2 * (MAX_MODULE_BYTES + CHUNK_BYTES);
-/// Compiled code takes up to so many bytes for each byte of its module.
-const MEMORY_PER_MODULE_BYTE: usize = 12;
+/// The memory of all modules that are cached or called. It leaves room in a member's 1 GiB for its calls, and for one compilation
+/// that takes as much as a gateway allows.
+const MAX_RESIDENT_BYTES: usize = 256 << 20;
+/// A module of this size compiles in little memory, so it need not wait for a larger one.
+const SMALL_MODULE_BYTES: usize = 256 << 10;
 /// How often a load that waits for memory tries to evict again: another load may have added a module to the cache
 /// meanwhile.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,6 +44,8 @@ pub(crate) struct Modules {
     /// Passes each received chunk to all loads in progress.
     chunks: broadcast::Sender<ModuleChunk>,
     load_permits: Semaphore,
+    /// Held while a module that is not small is compiled.
+    large_compilation: tokio::sync::Mutex<()>,
     /// One permit for each of [`MAX_RESIDENT_BYTES`].
     free_bytes: Arc<Semaphore>,
 }
@@ -54,6 +57,7 @@ impl Modules {
             cache: Mutex::default(),
             chunks: broadcast::Sender::new(MAX_CONCURRENT_LOADS * CHUNK_ATTEMPTS),
             load_permits: Semaphore::new(MAX_CONCURRENT_LOADS),
+            large_compilation: tokio::sync::Mutex::default(),
             free_bytes: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
         }
     }
@@ -134,17 +138,26 @@ impl Modules {
             }
         }
 
-        // An unpacked image counts like the module that would take as much memory.
-        let bytes = module.len() + image_bytes(&module) / MEMORY_PER_MODULE_BYTE;
-        // A request for more than the whole budget would wait forever.
-        let permit = self.reserve_memory(bytes.min(MAX_RESIDENT_BYTES)).await;
+        let _large_permit = match module.len() {
+            ..=SMALL_MODULE_BYTES => None,
+            _ => Some(self.large_compilation.lock().await),
+        };
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
                 return Err("it has another digest".to_owned());
             }
-            Module::compile(&module, permit)
+            let compiled = Program::compile(&module).map_err(|error| error.to_string());
+            drop(module);
+            // The allocator would keep the buffers of the load, which are several times as large as what stays.
+            mimalloc::collect(true);
+            compiled
         });
-        compiled.await.map_err(|error| error.to_string())?
+        let program = compiled.await.map_err(|error| error.to_string())??;
+        // A request for more than the whole budget would wait forever.
+        let permit = self
+            .reserve_memory(program.resident_bytes().min(MAX_RESIDENT_BYTES))
+            .await;
+        Ok(Module::new(program, permit))
     }
 
     async fn fetch_chunk(&self, version: Version, index: u32) -> Option<ModuleChunk> {

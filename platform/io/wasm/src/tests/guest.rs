@@ -50,7 +50,8 @@ pub(crate) fn endless_loop() -> String {
     format!("(loop {} (br 0))", "(drop (f32.const 0))".repeat(1_000))
 }
 
-/// An endless loop whose fuel lasts for seconds, because each round costs only one instruction.
+/// An endless loop whose fuel lasts for a minute, because each square root waits for the one before.
 pub(crate) fn slow_loop() -> String {
-    "(loop (br 0))".to_owned()
+    let roots = "f64.sqrt ".repeat(50);
+    format!("(loop (i32.const 16) (f64.add (f64.load (i32.const 16)) (f64.const 1e300)) {roots} f64.store (br 0))")
 }

@@ -10,7 +10,7 @@ use super::call_with;
 use crate::binary::{CUSTOM_SECTION, push_section};
 use crate::limits::{MAX_BUNDLE_BYTES, MAX_BUNDLE_ENTRIES};
 use crate::source::read_with_interpreters;
-use crate::{BadModule, BundleError, Deployment, ECHO_MODULE, Program, ReadError, image_bytes};
+use crate::{BadModule, BundleError, Deployment, ECHO_MODULE, Program, ReadError};
 
 /// Loading reads `/app/handler.py` into a new page, and fails with its text and the environment if it starts with `!`. A call prints
 /// that text and `/lib/library`, and then overwrites the text.
@@ -77,9 +77,8 @@ fn every_call_starts_from_the_loaded_handler_and_can_read_its_files() {
     let machine = Machine::with_python();
     machine.write("mine/handler.py", "a handler");
     let module = machine.read("mine").unwrap();
-    assert!(image_bytes(&module) > 65_536);
-
     let program = Program::compile(&module).unwrap();
+    assert!(program.resident_bytes() > 65_536);
     for _ in 0..2 {
         let completion = program.call(&call_with(&[]), Duration::MAX).unwrap();
         assert_eq!(completion.outcome.text(), "text:a handler and its library");
@@ -114,7 +113,7 @@ fn a_handler_that_does_not_load_is_refused_with_its_message_and_without_its_secr
 #[test]
 fn what_cannot_be_a_handler_is_refused_by_its_cause() {
     let machine = Machine::with_python();
-    for path in ["none/main.py", "both/handler.py", "both/handler.js", "typed.ts"] {
+    for path in ["none/app.py", "both/handler.py", "both/handler.js", "typed.ts"] {
         machine.write(path, "");
     }
     assert!(matches!(machine.read("none"), Err(ReadError::NoHandler)));
@@ -130,6 +129,19 @@ fn what_cannot_be_a_handler_is_refused_by_its_cause() {
     assert!(matches!(
         machine.read("both/handler.js"),
         Err(ReadError::BadInterpreter { .. })
+    ));
+}
+
+#[test]
+fn main_py_is_the_handler_of_a_directory_without_another() {
+    let machine = Machine::with_python();
+    machine.write("theirs/main.py", "");
+    machine.write("both/main.py", "");
+    machine.write("both/handler.js", "");
+    assert!(machine.read("theirs").is_ok());
+    assert!(matches!(
+        machine.read("both"),
+        Err(ReadError::MissingInterpreter(_))
     ));
 }
 
