@@ -17,8 +17,9 @@ use crate::limits::{MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_TABLE_ELEMENTS, MAX_T
 const REVISION: u32 = 1;
 /// The least number of calls that a process can run at a time. Each reserves 4 GiB of addresses, but no memory.
 const MIN_SLOTS: u32 = 16;
-/// So much of what a call has written is reset by copying, which saves the next call its page faults.
-const RESIDENT_BYTES: usize = 2 << 20;
+/// So much of a call's memory is reset by copying, which saves the next call its page faults. From Linux 6.7 on only the pages
+/// that it wrote count. Older kernels cannot tell which those are, so this covers most of a Python handler's memory.
+const RESIDENT_BYTES: usize = 12 << 20;
 /// The part of a guest's stack that is left for the WASI calls.
 const HOST_STACK_BYTES: usize = 1 << 20;
 /// An instance has a reference to each function in its tables. This is only checked, and not reserved.
