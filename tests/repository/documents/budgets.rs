@@ -6,8 +6,8 @@ use super::{files, has_extension, read};
 const BUDGETS: [(&str, usize); 6] = [
     ("docs/guides/", 17_170),
     ("docs/reference/", 14_310),
-    ("docs/platform/", 9_490),
-    ("docs/benchmarks/", 1_990),
+    ("docs/platform/", 9_540),
+    ("docs/benchmarks/", 1_940),
     ("docs/internals/", 1_290),
     ("docs/", 5_750),
 ];

@@ -53,5 +53,7 @@ pub(crate) fn endless_loop() -> String {
 /// An endless loop whose fuel lasts for a minute, because each square root waits for the one before.
 pub(crate) fn slow_loop() -> String {
     let roots = "f64.sqrt ".repeat(50);
-    format!("(loop (i32.const 16) (f64.add (f64.load (i32.const 16)) (f64.const 1e300)) {roots} f64.store (br 0))")
+    format!(
+        "(loop (i32.const 16) (f64.add (f64.load (i32.const 16)) (f64.const 1e300)) {roots} f64.store (br 0))"
+    )
 }

@@ -550,7 +550,11 @@ impl<'a> Notes<'a> {
                 None => return (404, json!({})),
             },
         };
+        self.change(state, index, path, is_victim)
+    }
 
+    /// Applies a write to the note with this `index`.
+    fn change(&self, state: &mut State, index: usize, path: &[&str], is_victim: bool) -> (u16, Value) {
         let note = &mut state.notes[index];
         let mut content = match path {
             [route, _, title, colour] => {
