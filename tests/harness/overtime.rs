@@ -17,6 +17,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
     def do_GET(self):
         self.reply(200 if os.path.exists(sys.argv[2] + self.path) else 404)
+    def do_POST(self):
+        self.send_response(200)
+        self.send_header("Set-Cookie", f"login={'new' if is_restarted else 'old'}")
+        self.end_headers()
     def do_PUT(self):
         global last_write, was_paused
         now = time.time()
@@ -163,4 +167,18 @@ fn a_restart_does_not_hide_that_a_pause_wedged_the_service() {
         faults,
     );
     says(&done.expect(3), "only after a later restart");
+}
+
+#[test]
+fn only_the_logins_that_met_an_outage_show_its_end() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    let load = "rate = '10/s', login = [{ request = 'POST /' }], steps = [{ request = 'PUT /{{ id }}', effect = 'write' }]";
+    for (how_long, exit) in [("age < 1.5", 0), ("True", 1)] {
+        let status =
+            format!("500 if is_restarted and 'old' in self.headers['cookie'] and {how_long} else 201");
+        run(&Sandbox::new(), &status, load, "2s", CRASH).expect_of_run(exit);
+    }
 }

@@ -228,6 +228,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         items::report(&loads, &details.key, harness);
     };
     let sender = Sender {
+        logins: &crate::scenario::Logins::default(),
         // `refuse_agents` rules out loads with a model.
         models: &[],
         service,

@@ -25,6 +25,7 @@ use crate::read_back::{Network, Reader, Visibility};
 use crate::recorder::Recorder;
 use crate::remains;
 use crate::requests::BoundScenario;
+use crate::scenario::Logins;
 use crate::scenario::untimed;
 use crate::scrape::Scraper;
 use crate::sender::Sender;
@@ -81,6 +82,7 @@ impl ServiceClient<'_> {
                 self.contract(),
                 self.trial.experiment.promises(self.trial.plan),
             )),
+            logins: Logins::default(),
             unused: Unused::of(self.trial.plan),
             flights: Flights::new(&self.trial.plan.faults, &self.trial.directory()),
         }))
@@ -118,6 +120,7 @@ struct ServiceLoad<'a> {
     role_conflict_warning: OnceLock<(String, String)>,
     /// The outcomes over time, from which outages are found. Collected only if there are faults.
     timeline: Mutex<Timeline>,
+    logins: Logins,
     /// The request numbers at which the overtime continues. Updated only if there are faults.
     unused: Unused,
     /// The start and end of each request, if a fault shuts a node down.
@@ -162,6 +165,7 @@ impl ServiceLoad<'_> {
             plan: self.trial.plan,
             numbers: &self.numbers,
             loads: &self.client.loads,
+            logins: &self.logins,
             options: self.options(),
             share: Share::ALL,
             max_rate: self.trial.experiment.safety.max_rate,
@@ -402,7 +406,10 @@ impl Load for ServiceLoad<'_> {
         // The loads whose outage is still undecided, `overdue` nanoseconds after the recovery deadline.
         let open_loads = |overdue| {
             let timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
-            timeline.undecided_loads(faults, overdue)
+            let mut loads = timeline.undecided_loads(faults, overdue);
+            // New logins could not show that the old ones work again.
+            loads.retain(|load| !self.client.loads.load(*load).has_login() || self.logins.count(*load) > 0);
+            loads
         };
         if self.must_stop() || open_loads(0).is_empty() {
             return Ok(());

@@ -6,6 +6,7 @@
 mod cursor;
 mod groups;
 pub(crate) mod iterate;
+mod logins;
 pub(crate) mod read_back;
 mod step;
 pub(crate) mod untimed;
@@ -22,6 +23,7 @@ use tally_history::{Completion, Ending, Op, RequestRecord};
 
 use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Start, Turn};
+pub(crate) use logins::Logins;
 pub(crate) use step::Steps;
 use user::User;
 
@@ -35,6 +37,8 @@ pub(crate) struct ScenarioUsers<'a> {
     users: Vec<User>,
     /// The number of each user's first iteration.
     first_iteration: u32,
+    /// Where its users take their logins from and leave them, with the index of the load.
+    logins: Option<(&'a Logins, u16)>,
 }
 
 impl<'a> ScenarioUsers<'a> {
@@ -44,7 +48,13 @@ impl<'a> ScenarioUsers<'a> {
             think,
             users: Vec::new(),
             first_iteration: 0,
+            logins: None,
         }
+    }
+
+    pub(crate) const fn with_logins(mut self, logins: &'a Logins, load: u16) -> Self {
+        self.logins = Some((logins, load));
+        self
     }
 
     /// The step that a strand sends now.
@@ -53,7 +63,20 @@ impl<'a> ScenarioUsers<'a> {
     }
 }
 
+impl Drop for ScenarioUsers<'_> {
+    fn drop(&mut self) {
+        let Some((logins, load)) = self.logins else { return };
+        for user in self.users.drain(..) {
+            logins.keep(load, user.first_turn.global_user, user.into_login(self.steps));
+        }
+    }
+}
+
 impl Behavior for ScenarioUsers<'_> {
+    fn known_users(&self) -> usize {
+        self.logins.map_or(0, |(logins, load)| logins.count(load))
+    }
+
     fn has_strands(&self) -> bool {
         self.steps.scenario.program.has_parallel_steps()
     }
@@ -68,7 +91,15 @@ impl Behavior for ScenarioUsers<'_> {
             user.iterations = self.first_iteration;
             self.users.push(user);
         }
-        self.users[turn.user as usize].begin(self.steps, turn)
+        let user = &mut self.users[turn.user as usize];
+        if user.iterations == self.first_iteration
+            && let Some(login) = self
+                .logins
+                .and_then(|(logins, load)| logins.take(load, turn.global_user))
+        {
+            user.resume(login);
+        }
+        user.begin(self.steps, turn)
     }
 
     fn origin(&self, user: u32, strand: usize) -> Option<usize> {

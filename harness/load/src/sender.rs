@@ -16,7 +16,7 @@ use crate::lane::{Numbers, Requests};
 use crate::model::{ModelLoad, ModelUsers};
 use crate::outcome::{Completed, complete};
 use crate::requests::BoundLoads;
-use crate::scenario::{ScenarioUsers, Steps};
+use crate::scenario::{Logins, ScenarioUsers, Steps};
 use crate::threads::Budget;
 use crate::users::{self, Behavior, Single};
 
@@ -67,6 +67,7 @@ pub(crate) struct Sender<'a> {
     /// Maps request numbers to their positions in the loads.
     pub(crate) numbers: &'a Numbers<'a>,
     pub(crate) loads: &'a BoundLoads,
+    pub(crate) logins: &'a Logins,
     pub(crate) models: &'a [ModelLoad<'a>],
     /// See [`options`].
     pub(crate) options: Options,
@@ -179,7 +180,7 @@ impl Sender<'_> {
             let think = self.service.loads[usize::from(load)]
                 .think
                 .unwrap_or(tally_config::Think::fixed(planned_think));
-            return Box::new(ScenarioUsers::new(steps, think));
+            return Box::new(ScenarioUsers::new(steps, think).with_logins(self.logins, load));
         }
         if let Some(model) = self.models.iter().find(|model| model.load == load) {
             return Box::new(ModelUsers::new(model));

@@ -156,6 +156,8 @@ impl<'a> Users<'a> {
         let iterations = (bound.iterations.count(pattern)).filter(|_| is_planned_closed_loop);
         let first_ordinal = requests.overtime.map_or(0, |overtime| overtime.first_ordinal);
         behavior.skip_iterations(first_ordinal);
+        // Each user of the load gets its turn in the overtime.
+        let known_users = requests.overtime.map_or(0, |_| behavior.known_users());
         let assigned_iterations = own_part(iterations);
 
         let mut users = Self {
@@ -180,7 +182,8 @@ impl<'a> Users<'a> {
                 requests
                     .share
                     .len(bound.rows.count() as u64)
-                    .min(MAX_USERS.into()) as usize
+                    .min(MAX_USERS.into())
+                    .max(known_users as u64) as usize
             } else {
                 0
             },

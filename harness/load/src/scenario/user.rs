@@ -99,7 +99,33 @@ impl Iteration {
     }
 }
 
+/// What a user keeps from one run of its load to the next.
+#[derive(Debug)]
+pub(super) struct Login {
+    session: Session,
+    is_valid: bool,
+    lifetime: Lifetime,
+}
+
 impl User {
+    pub(super) fn into_login(self, steps: Steps<'_>) -> Login {
+        let scenario = steps.scenario;
+        // A WebSocket ends with its run, so a login that opens one is repeated.
+        let needs_socket = scenario.socket_uses.is_opened_in(scenario.spec.login.clone());
+        Login {
+            session: Session {
+                websocket: None,
+                ..self.session
+            },
+            is_valid: self.is_logged_in && !needs_socket,
+            lifetime: self.lifetime,
+        }
+    }
+
+    pub(super) fn resume(&mut self, login: Login) {
+        (self.session, self.is_logged_in, self.lifetime) = (login.session, login.is_valid, login.lifetime);
+    }
+
     pub(super) fn new(steps: Steps<'_>, first_turn: Turn) -> Self {
         Self {
             session: steps.new_session(),

@@ -70,6 +70,11 @@ pub(crate) trait Behavior: Send {
         false
     }
 
+    /// How many users have a state from an earlier run of the load.
+    fn known_users(&self) -> usize {
+        0
+    }
+
     /// Starts the users' iteration numbers at `count`, because the load has already used the lower ones.
     fn skip_iterations(&mut self, _count: u32) {}
 
