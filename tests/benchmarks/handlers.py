@@ -18,7 +18,16 @@ from pathlib import Path
 from typing import NamedTuple
 
 from figures import ROUNDS, median_and_range, row
-from functions import PEER_FILES, POINTS, TOKEN, absolute, millis, peer, platform, under_load
+from functions import (
+    PEER_FILES,
+    POINTS,
+    TOKEN,
+    absolute,
+    millis,
+    peer,
+    platform,
+    under_load,
+)
 
 PATH = "/fn/score"
 WARM_CALLS = 101

@@ -336,6 +336,34 @@ def handler(_):
         exec(source, native)  # noqa: S102
         self.assertEqual(json.loads(calc("a")), native["handler"]("a"))
 
+    def test_main_py_imports_from_its_directory(self):
+        write("site/util.py", "ANSWER = 7")
+        deploy("site/main.py", "import util\ndef handler(_):\n    return util.ANSWER")
+        self.assertEqual(calc(""), "7")
+
+    def test_a_changed_file_is_not_taken_for_the_old_one(self):
+        validators = {}
+        for content in ("old", "new"):
+            write("site/static/a.txt", content)
+            deploy("site/handler.py", "import flask\napp = flask.Flask(__name__)", "--http")
+            response = request("GET", "/fn/f/static/a.txt", headers=validators)
+            self.assertEqual((response.status, response.body), (200, content.encode()))
+            validators = {"If-None-Match": response.headers["ETag"]}
+
+    def test_the_source_does_not_tell_what_the_top_level_draws(self):
+        write("key.py", "import os\nKEY = os.urandom(16).hex()\ndef handler(_):\n    return 'k' + KEY")
+        keys = []
+        # The interpreter's code is shared, and only the seed beside it is another.
+        theirs = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "tally/code/wasmtime")
+        for user in ("ann", "ann", "bob"):
+            cache = Path(user, "tally/code/wasmtime").absolute()
+            if not cache.exists():
+                cache.parent.mkdir(parents=True)
+                cache.symlink_to(theirs)
+            run("env", f"XDG_CACHE_HOME={Path(user).absolute()}", TALLY, "deploy", "f", "key.py")
+            keys.append(calc(""))
+        self.assertEqual([key == keys[0] for key in keys], [True, True, False])
+
     def test_native_code_is_refused_with_the_reason(self):
         write("app/native.abi3.so", b"\x7fELF")
         self.assertIn("must be pure Python", deploy("app/handler.py", "import native", succeeds=False))

@@ -37,9 +37,10 @@ pub enum Format {
 pub fn init(default_filter: &str, format: Format) {
     // The FUSE library warns of every optional call that a program tries, which would end up in that program's log.
     // Kubernetes' client logs each failed call, which its caller retries or reports with more context.
+    // wasmtime warns if it cannot write its cache, which is read-only in a pod, and shared with other processes elsewhere.
     let filter = EnvFilter::try_from_env("TALLY_LOG").unwrap_or_else(|_| {
         EnvFilter::new(format!(
-            "{default_filter},fuser=error,kube_client::client::builder=off"
+            "{default_filter},fuser=error,kube_client::client::builder=off,wasmtime_internal_cache=off"
         ))
     });
     let log = tracing_subscriber::fmt()

@@ -38,6 +38,8 @@ define(BigInt, "toLocaleString", 0, grouped);
 define(Date, "toLocaleString", 0, ifValid((date) => `${day(date)}, ${time(date)}`));
 define(Date, "toLocaleDateString", 0, ifValid(day));
 define(Date, "toLocaleTimeString", 0, ifValid(time));
+define(String, "toLocaleLowerCase", 0, (text) => String(text).toLowerCase());
+define(String, "toLocaleUpperCase", 0, (text) => String(text).toUpperCase());
 
 // The order of Unicode's root collation, which puts these before digits and letters.
 const SIGNS = "\t\n\v\f\r _-,;:!?.'\"()[]{}@*/\\&#%`^+<=>|~$";

@@ -101,7 +101,7 @@ def load() -> None:
     sys.argv = [ENTRY]
     sys.meta_path.insert(0, coroutines.AsyncioFinder())
     os.chdir("/app")
-    if ENTRY == "handler.py":
+    if ENTRY in ("handler.py", "main.py"):
         sys.path.insert(0, "/app")
 
     try:

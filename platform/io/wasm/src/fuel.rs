@@ -6,8 +6,10 @@ use wasmtime::OperatorCost;
 
 /// The price of an ordinary instruction. Copying so many bytes takes about as long.
 pub(crate) const FUEL_PER_INSTRUCTION: u64 = 8;
-/// The price of a WASI call, besides that of an instruction for each byte that it touches.
-pub(crate) const FUEL_PER_SYSCALL: u64 = 500 * FUEL_PER_INSTRUCTION;
+/// The price of a WASI call. It and the next are so high that a guest which only makes such calls is stopped within seconds.
+pub(crate) const FUEL_PER_SYSCALL: u64 = 5_000 * FUEL_PER_INSTRUCTION;
+/// The price of each byte that a WASI call touches.
+pub(crate) const FUEL_PER_SYSCALL_BYTE: u64 = 10 * FUEL_PER_INSTRUCTION;
 
 pub(crate) fn operator_costs() -> OperatorCost {
     let mut costs = OperatorCost::new();

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 
 use wasmtime::{Caller, Error, Extern, Instance, Linker, Memory, Module, Store, Trap, Val, ValType};
 
-use crate::fuel::{FUEL_PER_INSTRUCTION, FUEL_PER_SYSCALL};
+use crate::fuel::{FUEL_PER_SYSCALL, FUEL_PER_SYSCALL_BYTE};
 use crate::limits::{Deadline, FUEL_PER_PAUSE, Limiter};
 use crate::memory;
 use crate::split::MEMORY_EXPORT;
@@ -78,7 +78,7 @@ fn run_syscall(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) 
     let mut memory = memory::Memory::new(bytes);
     let result = syscall.run(&mut guest.process, &mut memory, parameters);
 
-    let cost = FUEL_PER_SYSCALL + memory.bytes_touched * FUEL_PER_INSTRUCTION;
+    let cost = FUEL_PER_SYSCALL + memory.bytes_touched * FUEL_PER_SYSCALL_BYTE;
     let fuel = caller.get_fuel()?.checked_sub(cost).ok_or(Trap::OutOfFuel)?;
     caller.set_fuel(fuel)?;
     // Setting the fuel begins a new portion, so a guest that keeps calling would never pause.

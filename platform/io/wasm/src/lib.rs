@@ -34,6 +34,7 @@ mod image;
 mod instance;
 mod interpreter;
 mod limits;
+mod load_seed;
 mod memory;
 mod module;
 mod program;

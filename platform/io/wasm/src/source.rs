@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tally_expression::Call;
-use tally_model::function::{MAX_MODULE_BYTES, Variables};
+use tally_model::function::{MAX_MODULE_BYTES, Variables, Version};
 
 use crate::binary::MODULE_HEADER;
 use crate::bundle::{Bundle, BundleError, read_at_most};
@@ -16,8 +16,8 @@ use crate::compiled::{BadModule, Compiled};
 use crate::files::Files;
 use crate::image::with_image;
 use crate::interpreter::{self, Language, MODULE_FILE, MissingInterpreter};
-use crate::module::version_of;
 use crate::program::{LoadFailure, Program};
+use crate::{code_cache, load_seed};
 
 /// The names that the handler in a directory can have.
 const HANDLER_FILES: [&str; 3] = ["handler.js", "handler.mjs", "handler.py"];
@@ -83,7 +83,7 @@ pub fn names_handler(path: &Path) -> bool {
 }
 
 /// The module for a path: that of a module, of a `.js`, `.mjs` or `.py` file, or of a directory with a handler. Loading a handler
-/// can take seconds. The same files, interpreter and `deployment` always give the same module.
+/// can take seconds. The same files, interpreter and `deployment` give the same module for one user of one machine.
 ///
 /// # Errors
 /// If it cannot be read, is too large, or is a handler that does not load.
@@ -188,11 +188,12 @@ fn load(
             problem,
         })?;
 
+    let secret = load_seed::secret(code_cache::directory().as_deref());
     let mode = if deployment.is_http { "http" } else { "call" };
     let memory = program.load(&Call {
         name: deployment.name.to_owned(),
         // It seeds the random numbers that the handler draws while it loads.
-        version: version_of(files.packed()),
+        version: Version(blake3::keyed_hash(&secret, files.packed()).into()),
         arguments: vec![format!("/{guest_entry}"), mode.to_owned()],
         request: None,
     })?;

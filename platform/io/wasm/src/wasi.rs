@@ -244,7 +244,7 @@ impl Process {
             stderr: Vec::new(),
             max_stderr_bytes,
             is_open: [true; 3],
-            file_system: files.map(FileSystem::new),
+            file_system: files.map(|files| FileSystem::new(files, now)),
             now,
             random: seed.finalize_xof(),
         }

@@ -139,7 +139,7 @@ fn members_agree_with_each_other_and_with_the_revision_of_their_engine() {
     let digest = blake3::hash(format!("{results:?}").as_bytes());
     assert_eq!(
         &digest.to_hex()[..16],
-        "46a5519c74cfb8db",
+        "2cba5f6e1a695fea",
         "raise `REVISION`: {results:?}"
     );
 }

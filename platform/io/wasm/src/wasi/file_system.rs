@@ -29,10 +29,13 @@ pub(super) struct FileSystem {
     files: Arc<Files>,
     /// By descriptor, from [`ROOT`] on.
     open: Vec<Option<OpenFile>>,
+    /// When every file seems to have been written: at the start of the call. With a fixed time, a web framework would tell a
+    /// client that a file is unchanged after a deployment has changed it.
+    written: u64,
 }
 
 impl FileSystem {
-    pub(super) fn new(files: Arc<Files>) -> Self {
+    pub(super) fn new(files: Arc<Files>, written: u64) -> Self {
         let root = OpenFile {
             path: Vec::new(),
             position: 0,
@@ -40,6 +43,7 @@ impl FileSystem {
         Self {
             files,
             open: vec![Some(root)],
+            written,
         }
     }
 
@@ -59,14 +63,14 @@ impl FileSystem {
             "path_open" => Self::path_open,
             "path_filestat_get" => |this, memory, [fd, _, address, length, result_address, ..]| {
                 let (path, node) = this.look_up(fd, memory.slice(address, length)?)?;
-                write_filestat(memory, result_address, &path, node)
+                write_filestat(memory, result_address, &path, node, this.written)
             },
             "path_readlink" => |this, memory, [fd, address, length, ..]| {
                 this.look_up(fd, memory.slice(address, length)?).and(Err(INVAL))
             },
             "fd_filestat_get" => |this, memory, [fd, result_address, ..]| {
                 let (file, node) = this.get(fd)?;
-                write_filestat(memory, result_address, &file.path, node)
+                write_filestat(memory, result_address, &file.path, node, this.written)
             },
             "fd_fdstat_get" => |this, memory, [fd, result_address, ..]| {
                 // wasi-libc asks only for rights that the directory has. With all of them, its wish to write can be refused.
@@ -239,13 +243,20 @@ fn inode(path: &[u8]) -> u64 {
     u64::from_le_bytes(bytes)
 }
 
-fn write_filestat(memory: &mut Memory<'_>, address: usize, path: &[u8], node: Node<'_>) -> Result<(), Stop> {
-    let size = match node {
-        Node::File(content) => content.len() as u64,
-        Node::Directory => 0,
+fn write_filestat(
+    memory: &mut Memory<'_>,
+    address: usize,
+    path: &[u8],
+    node: Node<'_>,
+    written: u64,
+) -> Result<(), Stop> {
+    // Python lists a directory again whenever its time changes.
+    let (size, time) = match node {
+        Node::File(content) => (content.len() as u64, written),
+        Node::Directory => (0, 0),
     };
     // The device, the inode, the file type, the number of links, the size and three times.
-    let filestat: [u64; FILESTAT_BYTES / 8] = [1, inode(path), file_type(node), 1, size, 0, 0, 0];
+    let filestat: [u64; FILESTAT_BYTES / 8] = [1, inode(path), file_type(node), 1, size, time, time, time];
     Ok(memory.write(address, filestat.map(u64::to_le_bytes).as_flattened())?)
 }
 

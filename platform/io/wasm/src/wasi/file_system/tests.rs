@@ -17,7 +17,7 @@ impl Guest {
         let files =
             ["a.txt", "a/b/c", "a/b/d", "a/e", "z"].map(|path| (path.to_owned(), b"0123456789".to_vec()));
         Self {
-            file_system: FileSystem::new(Arc::new(Files::new(&files.into()).unwrap())),
+            file_system: FileSystem::new(Arc::new(Files::new(&files.into()).unwrap()), 0),
             memory: vec![0; 4_096],
         }
     }
