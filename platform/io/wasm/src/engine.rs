@@ -22,6 +22,8 @@ const MIN_SLOTS: u32 = 16;
 const RESIDENT_BYTES: usize = 12 << 20;
 /// The part of a guest's stack that is left for the WASI calls.
 const HOST_STACK_BYTES: usize = 1 << 20;
+/// In a debug build, the compiler's frames are so large that it can overflow the stack of an ordinary thread.
+const COMPILER_STACK_BYTES: usize = 32 << 20;
 /// An instance has a reference to each function in its tables. This is only checked, and not reserved.
 const MAX_INSTANCE_BYTES: usize = 64 << 20;
 
@@ -87,7 +89,13 @@ impl Engine {
     }
 
     fn compile(&self, module: &[u8]) -> Result<Module, String> {
-        let compiled = Module::from_binary(&self.inner, module);
+        let compiled = std::thread::scope(|scope| {
+            let thread = std::thread::Builder::new().stack_size(COMPILER_STACK_BYTES);
+            let compiling = thread.spawn_scoped(scope, || Module::from_binary(&self.inner, module))?;
+            compiling
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
         self.cache.iter().for_each(CodeCache::settle);
         compiled.map_err(|error| format!("{error:#}"))
     }

@@ -189,8 +189,8 @@ fn the_stack_overflows_at_one_depth_that_is_beyond_ten_thousand_frames() {
     };
     let depth = deepest();
     assert!((10_000..100_000).contains(&depth), "{depth}");
-    // The stack of the caller does not count.
-    let small = std::thread::Builder::new().stack_size(1 << 20);
+    // Neither the compiler nor the guest uses the stack of the caller.
+    let small = std::thread::Builder::new().stack_size(512 << 10);
     assert_eq!(small.spawn(deepest).unwrap().join().unwrap(), depth);
     #[cfg(target_arch = "x86_64")]
     assert_eq!(depth, 14_800, "raise `REVISION`");
