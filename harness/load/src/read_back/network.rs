@@ -109,16 +109,18 @@ impl Transport for Network {
 
             let mut last_poll = Instant::now();
             loop {
-                match exchanges.recv_timeout(POLL_INTERVAL) {
+                let is_denial = match exchanges.recv_timeout(POLL_INTERVAL) {
                     Ok(mut exchange) => {
                         exchange.sent.sent_ns = exchange.sent.sent_ns.map(|sent| sent + offset);
                         exchange.sent.last_byte_ns += offset;
                         on_response(&exchange);
+                        matches!(exchange.sent.status, 401 | 403)
                     }
-                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Timeout) => false,
                     Err(RecvTimeoutError::Disconnected) => break,
-                }
-                if last_poll.elapsed() >= POLL_INTERVAL {
+                };
+                // A service may count denials, and a fast one sends hundreds between two polls.
+                if is_denial || last_poll.elapsed() >= POLL_INTERVAL {
                     last_poll = Instant::now();
                     if stop() {
                         control.stop();

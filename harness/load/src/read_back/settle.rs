@@ -22,6 +22,10 @@ const MAX_DOUBTED_MISSES: usize = 256;
 /// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
 const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
 
+/// After so many denials in a row, a round ends and its users log in again. A service may lock out a client that keeps sending an
+/// expired login, and would then refuse the new one, or the load.
+const MAX_DENIALS_IN_A_ROW: u32 = 8;
+
 /// How far a pass has come.
 #[derive(Debug, Default)]
 struct Progress {
@@ -33,10 +37,18 @@ struct Progress {
     excess_server_errors: Cell<i64>,
     /// All server errors since then.
     server_errors: Cell<u32>,
+    /// The latest responses of this round that were denials which a new login may cure.
+    denials_in_a_row: Cell<u32>,
     /// Whether new logins have reset `last_conclusive_at`. They do so only once, because each pause may cause more logins.
     is_timeout_extended: Cell<bool>,
     /// The writes that were found.
     kept: RefCell<Writes>,
+}
+
+impl Progress {
+    fn is_turned_away(&self) -> bool {
+        self.denials_in_a_row.get() >= MAX_DENIALS_IN_A_ROW
+    }
 }
 
 impl Reader<'_> {
@@ -79,7 +91,7 @@ impl Reader<'_> {
 
     /// Reads the `open` writes in rounds, until each is settled or the time is up.
     fn settle(&self, pass: &Pass<'_>, mut open: Vec<Pending>, progress: &Progress) -> Result<(), TrialError> {
-        let stop = || self.report_and_check_cancelled(pass, progress);
+        let stop = || self.report_and_check_cancelled(pass, progress) || progress.is_turned_away();
         self.in_rounds(
             &|| (pass.progress)(progress.settled.get(), progress.total),
             || {
@@ -95,6 +107,13 @@ impl Reader<'_> {
                     }
                 }
 
+                let was_turned_away = progress.is_turned_away();
+                progress.denials_in_a_row.set(0);
+                // While the load runs, nobody logs in for a read, and the older writes have older logins.
+                if was_turned_away && pass.is_early {
+                    return Ok(Round::Done);
+                }
+
                 let has_read_nothing = open.iter().all(|pending| !pending.was_read);
                 open.retain(|pending| !pending.is_settled);
                 // A round that was cut short goes on where it stopped.
@@ -104,7 +123,7 @@ impl Reader<'_> {
                 }
 
                 // Reads that an expired session may have spoiled are repeated at once.
-                if scenario::log_in_again(self.loads, self.transport, self.cx)? {
+                if scenario::log_in_again(self.loads, self.transport, self.cx)? || was_turned_away {
                     if !progress.is_timeout_extended.get() {
                         progress.is_timeout_extended.set(true);
                         progress.last_conclusive_at.set(self.transport.now());
@@ -203,6 +222,21 @@ impl Reader<'_> {
                 progress.server_errors.set(0);
                 progress.is_timeout_extended.set(false);
             }
+            // Responses that were under way when the round ended do not reopen it.
+            if let Some(spec) = subject
+                .scenario
+                .filter(|_| subject.load.has_login() && !progress.is_turned_away())
+            {
+                let is_denial = found == Found::Unknown
+                    && scenario::may_new_login_help(spec, subject.item.user)
+                    && (exchange.response.as_ref()).is_some_and(|response| {
+                        let status = request.status(response);
+                        status.is_unauthenticated() || status.is_forbidden()
+                    });
+                progress
+                    .denials_in_a_row
+                    .update(|count| if is_denial { count + 1 } else { 0 });
+            }
             has_timed_out.set(!pass.is_early && found == Found::Unknown && sent_at >= give_up_at);
 
             pending.was_read = true;
@@ -237,7 +271,11 @@ impl Reader<'_> {
             }
         };
 
-        let stop = || self.report_and_check_cancelled(pass, progress) || has_timed_out.get();
+        let stop = || {
+            self.report_and_check_cancelled(pass, progress)
+                || has_timed_out.get()
+                || progress.is_turned_away()
+        };
         self.transport
             .send(requested.len(), &write_request, pace, &mut on_response, &stop)?;
         // A miss counts after all if the same session has found other items since.

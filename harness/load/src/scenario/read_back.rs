@@ -55,6 +55,13 @@ pub(crate) fn note_hit(scenario: &BoundScenario, user: u32, step: usize, at: u64
     *latest = at.max(*latest);
 }
 
+/// Whether the login of `user` is still that of the load, or has worked before.
+pub(crate) fn may_new_login_help(scenario: &BoundScenario, user: u32) -> bool {
+    let table = scenario.items.lock();
+    let reader = table.readers.get(&user);
+    reader.is_none_or(|reader| !reader.has_tried_login || !reader.last_hits.is_empty())
+}
+
 /// Whether the current session of `user` still showed items of `step` after the time `at`. It then hid none before.
 pub(crate) fn was_valid_at(scenario: &BoundScenario, user: u32, step: usize, at: u64) -> bool {
     let table = scenario.items.lock();
