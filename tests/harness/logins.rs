@@ -137,6 +137,91 @@ fn a_read_back_renews_its_login_too() {
     });
 }
 
+/// The status is a success, as in DokuWiki. The page of the login looks the same.
+#[test]
+fn a_denial_in_a_page_is_renewed_once_the_load_describes_it() {
+    let load = |keys: &str| {
+        format!(
+            "iterations = 12\n{keys}\nlogin = [{{ request = 'GET /form' }}, {{ request = 'POST /enter' }}]\n\
+             steps = [{{ request = 'POST /notes/{{{{ id }}}}', body = '{{{{ id }}}}', effect = 'write', check = \"body contains 'your'\" }}]\n\
+             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /notes/{{{{ id }}}}'\nthat = 'body == id'"
+        )
+    };
+    let (page, denied) = (
+        ("200 OK", "X-User: nobody\r\n"),
+        "denied = \"header('x-user') == 'nobody'\"",
+    );
+    let sandbox = Sandbox::new();
+    run(&sandbox, &shop(page, 8), &load(denied), UNHURRIED).expect_of_run(0);
+    assert_eq!(expired_logins(&sandbox), 1);
+    sandbox.tally(&["check", "latest"]).expect(0);
+
+    let account = |keys: &str| {
+        format!("iterations = 9\n{keys}\n{LOGIN}\nrequest = 'GET /account'\ncheck = \"body contains 'your'\"")
+    };
+    let done = run(&Sandbox::new(), &shop(page, 3), &account(""), UNHURRIED).expect_of_run(1);
+    says(&done, "describe it with `denied`");
+    // Without a stated lifetime, it is an error like a 401.
+    let done = run(
+        &Sandbox::new(),
+        &shop_that_states("", page, 3),
+        &account(denied),
+        UNHURRIED,
+    )
+    .expect_of_run(1);
+    says(&done, "LOGGED_OUT");
+    says(&done, "a new login cured 2 denial(s)");
+}
+
+/// The service ends all logins with the load's last write, and locks out a client whose denials reach half of the writes.
+#[test]
+fn a_read_back_does_not_keep_sending_an_expired_login() {
+    const WRITES: usize = 2_000;
+    #[derive(Default)]
+    struct Guarded {
+        notes: BTreeMap<String, String>,
+        writes: usize,
+        logins: usize,
+        ended_logins: usize,
+        denials: usize,
+    }
+    let state = Mutex::new(Guarded::default());
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, target, body), state) = (parts(request), &mut *state.lock().unwrap());
+        if state.denials >= WRITES / 2 {
+            return reply(429, "");
+        } else if target == "/" {
+            return reply(200, "");
+        } else if target == "/enter" {
+            state.logins += 1;
+            return response(
+                "200 OK",
+                &format!("Set-Cookie: session={}; Path=/\r\n", state.logins),
+                b"",
+            );
+        } else if line(request, "Cookie: session=").parse::<usize>().unwrap() <= state.ended_logins {
+            state.denials += 1;
+            return reply(401, "");
+        } else if method == "GET" {
+            return state
+                .notes
+                .get(target)
+                .map_or_else(|| reply(404, ""), |note| reply(200, note));
+        }
+        state.notes.insert(target.to_owned(), body.to_owned());
+        state.writes += usize::from(!super::rehearsal::is_rehearsed(target));
+        if state.writes == WRITES {
+            state.ended_logins = state.logins;
+        }
+        reply(200, "")
+    });
+    let load = format!(
+        "iterations = {WRITES}\n{LOGIN}\nsteps = [{{ request = 'POST /notes/{{{{ id }}}}', body = '{{{{ id }}}}', effect = 'write' }}]\n\
+         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /notes/{{{{ id }}}}'\nthat = 'body == id'"
+    );
+    run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(0);
+}
+
 #[test]
 fn a_user_that_stays_turned_away_never_passes() {
     let cases = DENIALS

@@ -129,6 +129,8 @@ impl Code {
 impl Status {
     /// The success of commands.
     pub const OK: Self = Self::named("OK", Meaning::Done);
+    /// Stands for the status of a response that meets the `denied` of its load. It means what a 401 does.
+    pub const LOGGED_OUT: Self = Self::named("LOGGED_OUT", Meaning::Refused);
 
     /// The status of commands; a long `name` is cut off.
     pub const fn named(name: &str, meaning: Meaning) -> Self {
@@ -176,7 +178,10 @@ impl Status {
 
     /// Whether it asks the client to log in.
     pub const fn is_unauthenticated(self) -> bool {
-        matches!(self, Self::Http(401) | Self::Grpc(Code::UNAUTHENTICATED))
+        matches!(
+            self,
+            Self::Http(401) | Self::Grpc(Code::UNAUTHENTICATED) | Self::LOGGED_OUT
+        )
     }
 
     /// Whether it is 403 or `PERMISSION_DENIED`, which many services also return for an expired login.
@@ -194,7 +199,7 @@ impl Status {
 
     /// Whether a request that was refused with it may succeed later. The errors of commands do not tell, so all count.
     pub fn may_be_temporary(self) -> bool {
-        matches!(self, Self::Named(..)) || matches!(self.http(), 408 | 429)
+        (matches!(self, Self::Named(..)) && self != Self::LOGGED_OUT) || matches!(self.http(), 408 | 429)
     }
 
     /// Whether a service that gives only this status is out of order. Databases refuse commands while they load or are read-only,
@@ -203,6 +208,7 @@ impl Status {
         match self {
             Self::Http(status) => status >= 500,
             Self::Grpc(_) => matches!(self.http(), 400 | 500..),
+            Self::LOGGED_OUT => false,
             Self::Named(..) => self.is_error() && !self.is_cluster_redirect(),
         }
     }
@@ -243,6 +249,7 @@ impl Status {
     pub fn leaves_existence_unknown(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 401 | 403 | 407 | 408 | 421 | 425 | 429 | 500..),
+            Self::LOGGED_OUT => true,
             Self::Named(..) => self.meaning() == Meaning::Unknown || self.is_cluster_redirect(),
             Self::Grpc(Code::DATA_LOSS) => false,
             Self::Grpc(code) => {
@@ -313,6 +320,25 @@ mod tests {
                 "{name}"
             );
         }
+    }
+
+    #[test]
+    fn a_declared_denial_means_what_a_401_does() {
+        let rules = [
+            Status::is_error,
+            Status::is_unauthenticated,
+            Status::is_forbidden,
+            Status::may_deny_access,
+            Status::may_be_temporary,
+            Status::suggests_outage,
+            Status::is_malfunction,
+            Status::is_gone,
+            Status::leaves_existence_unknown,
+        ];
+        assert_eq!(
+            rules.map(|rule| rule(Status::LOGGED_OUT)),
+            rules.map(|rule| rule(Status::Http(401)))
+        );
     }
 
     /// A code counts as a refusal only if no library can produce it after the work was done.

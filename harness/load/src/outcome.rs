@@ -276,7 +276,7 @@ fn with_response(
 fn is_expected_status(load: &BoundLoad, status: Status, values: &Values<'_>) -> bool {
     // A success needs no check that expects it, and asking the checks costs more than applying them.
     !status.is_success()
-        && status != BODY_ERROR
+        && !matches!(status, BODY_ERROR | Status::LOGGED_OUT)
         && load
             .checks
             .iter()
@@ -297,7 +297,7 @@ fn unchecked_completion(
         gave_up: None,
     };
     let mut done = Completion::new(Outcome::Ok, Some(status), timing);
-    if status == BODY_ERROR {
+    if matches!(status, BODY_ERROR | Status::LOGGED_OUT) {
         done.code = Some(status.to_string());
     } else if status.is_error() {
         done.code = request.protocol.error(response).0;

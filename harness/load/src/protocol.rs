@@ -163,6 +163,8 @@ pub struct PreparedRequest {
     pub(crate) is_foreign: bool,
     /// The condition that recognises an error in the body of a success; see [`Service::error`].
     error_condition: Option<Box<BoundCheck>>,
+    /// The condition that recognises a denial; see [`tally_config::Scenario::denied`].
+    pub(crate) denial_condition: Option<Box<BoundCheck>>,
     /// See [`body_error::may_be_call`].
     may_be_call: bool,
 }
@@ -189,6 +191,7 @@ impl PreparedRequest {
             was_served: WasServed::default(),
             is_foreign: false,
             may_be_call: body_error::may_be_call(request),
+            denial_condition: None,
             error_condition: service
                 .error
                 .as_ref()
@@ -214,6 +217,7 @@ impl PreparedRequest {
             is_foreign: true,
             may_be_call: false,
             error_condition: None,
+            denial_condition: None,
         })
     }
 
@@ -222,6 +226,7 @@ impl PreparedRequest {
         Self {
             bound: self.bound.readdressed(origin.is_secure, &origin.authority()),
             error_condition: self.error_condition.clone(),
+            denial_condition: self.denial_condition.clone(),
             was_served: self.was_served.clone(),
             ..*self
         }

@@ -103,6 +103,11 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
             ["true", "false"],
         ),
         (
+            "denied",
+            "request = '/', login.request = '/', denied = 'status == #'",
+            ["419", "440"],
+        ),
+        (
             "session",
             "request = '/', login.request = '/', session = '#'",
             ["1m", "1h"],

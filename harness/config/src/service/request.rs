@@ -273,7 +273,7 @@ impl RequestKeys {
         }
 
         load.refuse_without(&["on_failure"], "steps", diagnostics);
-        load.refuse_without(&["relogin", "session"], "login", diagnostics);
+        load.refuse_without(&["relogin", "denied", "session"], "login", diagnostics);
         load.refuse_without(&["rows", "columns"], "data", diagnostics);
         let sends_commands = load.scheme.is_some();
         if sends_commands {

@@ -62,6 +62,9 @@ pub struct Scenario {
     /// Whether its steps are guesses, which must work in the rehearsal before their failures count against the service.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_inferred: bool,
+    /// The condition under which a response to a step of the iteration, or to a read-back, is a denial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub denied: Option<Check>,
     /// After how long a login may end, if the experiment says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<Duration>,

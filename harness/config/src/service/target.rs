@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tally_request::{Check, Name, Request, Template};
+use tally_request::{Request, Template};
 
 use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
 use super::containers::ContainerKeys;
@@ -12,6 +12,7 @@ use super::program::{ProcessKeys, read_programs};
 use super::route::Topology;
 use super::running::{RunningKeys, Urls};
 use super::runtime::{self, RuntimeKeys};
+use super::variables::response_condition;
 use super::workload::{self, AgentKeys, Workload};
 use super::{CommandLine, Connection, Proto, Service};
 use crate::diagnose::Diagnostics;
@@ -146,7 +147,8 @@ pub(crate) fn read_target(
         ready: keys.ready.clone(),
         ready_timeout: keys.ready_timeout.unwrap_or(default_timeout),
         headers: keys.headers.clone(),
-        error: read_error(target, is_grpc, diagnostics),
+        error: (keys.error.as_ref())
+            .and_then(|written| response_condition("error", written, target, is_grpc, diagnostics)),
         client: keys
             .client
             .0
@@ -209,30 +211,6 @@ fn written_texts(file: &Reader, target: &Reader) -> Vec<String> {
         .flat_map(|(_, node)| node.texts())
         .map(str::to_owned)
         .collect()
-}
-
-/// Reads `error`, the condition under which a response with a successful status counts as an error.
-fn read_error(target: &Table<TargetKeys>, is_grpc: bool, diagnostics: &mut Diagnostics) -> Option<Check> {
-    let (text, node) = target.keys.error.as_ref()?;
-    let check = super::variables::condition(text, node, target, is_grpc, diagnostics)?;
-
-    if check.asks_duration()
-        || check
-            .names()
-            .iter()
-            .any(|name| !matches!(name, Name::Environment(_)))
-    {
-        target
-            .invalid(
-                "error",
-                "F0460",
-                "`error` sees only the status, headers and body",
-                diagnostics,
-            )
-            .label("here")
-            .help("test durations and the values of a request in a `check`");
-    }
-    Some(check)
 }
 
 fn default_ready_timeout(target: &Reader, has_programs: bool) -> Duration {

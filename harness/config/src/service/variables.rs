@@ -197,6 +197,30 @@ pub(super) fn condition(
     )
 }
 
+/// Reads the condition of `key`, which says what kind of response one is, whatever was asked.
+pub(super) fn response_condition(
+    key: &str,
+    (text, node): &(String, Node),
+    table: &Reader,
+    is_grpc: bool,
+    diagnostics: &mut Diagnostics,
+) -> Option<Check> {
+    let check = condition(text, node, table, is_grpc, diagnostics)?;
+    let is_of_request = |name: &Name| !matches!(name, Name::Environment(_));
+    if check.asks_duration() || check.names().iter().any(is_of_request) {
+        table
+            .invalid(
+                key,
+                "F0460",
+                format!("`{key}` sees only the status, headers and body"),
+                diagnostics,
+            )
+            .label("here")
+            .help("test durations and the values of a request in a `check`");
+    }
+    Some(check)
+}
+
 /// Reports the variables that the request of `table` uses, and that are not among `already_set`.
 pub(crate) fn require_in_request(table: &Reader, already_set: &[String], diagnostics: &mut Diagnostics) {
     for key in ["request", "headers", "body", "form", "multipart", "send"] {

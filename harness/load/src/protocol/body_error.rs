@@ -1,13 +1,14 @@
 //! Errors that a service reports in the body of a response whose status is a success.
 //!
 //! The user describes such errors with the condition `error` in `[target]`. A response for which that condition passes
-//! is an error. Without the condition, the standard errors of GraphQL and JSON-RPC count.
+//! is an error. Without the condition, the standard errors of GraphQL and JSON-RPC count. `denied` in a load
+//! describes a denial in the same way, and comes first.
 
 use std::time::Duration;
 
 use serde_json::Value;
 use tally_clients::{Response, SWITCHED};
-use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, Status, Values};
+use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, ResponseView, Status, Values};
 
 use super::PreparedRequest;
 
@@ -36,15 +37,30 @@ impl PreparedRequest {
         let is_error = self.may_be_call
             && self.standard_error_field(response).is_some()
             && !checks.iter().any(|(_, check)| check.text().contains("$.error"));
-        if is_error {
+        if is_error && !self.is_declared_denial(response) {
             Ok(BODY_ERROR)
         } else {
             self.try_status(response)
         }
     }
 
-    /// The status of a response, or [`BODY_ERROR`]. Fails if the target's `error` cannot be evaluated.
+    /// Whether a response meets the load's `denied`. A server error is never a denial, because its request may have taken effect.
+    pub(crate) fn is_declared_denial(&self, response: &Response) -> bool {
+        self.denial_condition.as_ref().is_some_and(|condition| {
+            let judge = |view: &ResponseView<'_>| condition.judge(view, &Values::NONE);
+            self.protocol.status(response).meaning() != Meaning::Unknown
+                && matches!(
+                    self.decode(response, Duration::ZERO, judge),
+                    Ok(CheckOutcome::Passed)
+                )
+        })
+    }
+
+    /// The status of a response, [`Status::LOGGED_OUT`] or [`BODY_ERROR`]. Fails if the target's `error` cannot be evaluated.
     pub(crate) fn try_status(&self, response: &Response) -> Result<Status, String> {
+        if self.is_declared_denial(response) {
+            return Ok(Status::LOGGED_OUT);
+        }
         let status = self.protocol.status(response);
         if !status.is_success() && status != Status::Http(SWITCHED) {
             return Ok(status);

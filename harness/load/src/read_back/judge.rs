@@ -191,9 +191,12 @@ pub(super) fn objection(
         note_hit(scenario, subject.item.user, subject.request().0, sent_at);
     }
     // A login is worth trying after any reply that says nothing, unless its status names another cause.
-    let status = (exchange.response.as_ref()).map(|response| pass.check.request.protocol.status(response));
+    let request = &pass.check.request;
     let may_be_denied = found == Found::Unknown
-        && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
+        && exchange.response.as_ref().is_some_and(|response| {
+            let status = request.protocol.status(response);
+            !status.is_error() || status.may_deny_access() || request.is_declared_denial(response)
+        });
     review_session(scenario, subject.item.user, found, is_absent, may_be_denied)
 }
 

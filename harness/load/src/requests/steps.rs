@@ -88,6 +88,10 @@ impl BoundStep {
             None => PreparedRequest::new(&request, service, scope, authority)?,
         };
         prepared.bound.drop_emptied_headers(&spec.headers);
+        // The pages of the login itself may well look like a denial.
+        if origin.is_none() && (spec.login.end..spec.teardown).contains(&index) {
+            prepared.denial_condition = denial_condition(spec, scope)?;
+        }
         for request in foreign.iter_mut().chain([&mut prepared]) {
             request.bound.is_stream = step.stream.is_some();
             request.is_safe &= step.effect.is_none() || service.checks_of(name, true).next().is_none();
@@ -144,6 +148,11 @@ impl BoundStep {
     pub(crate) fn line(&self) -> &str {
         &self.load.lines[0]
     }
+}
+
+fn denial_condition(spec: &Scenario, scope: &Scope) -> Result<Option<Box<BoundCheck>>, ParseError> {
+    let bound = spec.denied.as_ref().map(|denied| denied.bind(scope));
+    Ok(bound.transpose()?.map(Box::new))
 }
 
 fn has_accept(headers: &[(String, Template)]) -> bool {
@@ -288,6 +297,8 @@ pub(super) fn bind(
     }
     for check in &mut read_backs {
         check.request.bound.drop_emptied_headers(&spec.headers);
+        check.request.denial_condition =
+            denial_condition(spec, &scope).map_err(|error| flawed(&format!("the load `{name}`"), error))?;
         check_grpc_fields(&check.name, &check.that, check.request.bound.call().into_iter())?;
     }
 

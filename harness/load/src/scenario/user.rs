@@ -1,5 +1,6 @@
 //! One user of a scenario: its login, its iteration, and what it does after each response.
 
+mod expiry;
 mod lifetime;
 mod renewal;
 

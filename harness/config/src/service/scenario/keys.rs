@@ -41,6 +41,8 @@ keys! {
         login: Option<Steps>;
         /// Whether a user logs in again after a 401, a 403 or a redirect that no check accepts, and repeats that request if it had no effect.
         relogin: bool, default true;
+        /// The condition under which a response is a [denial](../guides/logins.md#an-expired-login), like a 401: `body contains 'Please sign in'`.
+        denied: Option<(String, Node)>;
         /// After how long a login may end, if the service does not state that itself. An earlier [denial](../guides/logins.md#an-expired-login) is an error.
         session: Option<Duration> = Kind::duration(1, 365 * DAY);
         /// One step or a list, taken once before the load and not measured. All users get its variables.

@@ -21,7 +21,7 @@ use crate::service::content::{BODIES, Content};
 use crate::service::structured::Structured;
 use crate::service::variables::{
     condition, counters, declares_id, initially_set, reject_undeclared, report_parse_error,
-    require_in_conditions, require_in_request, require_in_templates,
+    require_in_conditions, require_in_request, require_in_templates, response_condition,
 };
 
 /// The keys that make a load a scenario.
@@ -108,6 +108,9 @@ pub(crate) fn read(
     builder.scenario.login = steps;
     builder.scenario.set = builder.read_assignments(&keys.set);
     builder.read_iteration(load_keys);
+    builder.scenario.denied = keys.denied.as_ref().and_then(|written| {
+        response_condition("denied", written, load, builder.is_grpc(), builder.diagnostics)
+    });
     // The teardown belongs to no user, so it sees only the variables of the setup.
     builder.certainly_set = after_setup;
     let (teardown, steps) = builder.read_part("teardown", keys.teardown.as_ref());

@@ -7,12 +7,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use tally_base::nanos;
 use tally_clients::{Exchange, Response};
 
+use super::expiry::{earlier, stated_in_json, token_time_left};
 use crate::requests::Session;
 use crate::scenario::step::Steps;
 
@@ -82,7 +81,7 @@ impl Lifetime {
         }
         for (variable, _) in captures {
             self.set(Credential::Variable(*variable), is_login, || {
-                let of_token = token_time_left(session.variables[*variable].text());
+                let of_token = token_time_left(session.variables[*variable].text(), unix_time());
                 earlier(of_token, expires_in(steps, step, response)).map(end)
             });
         }
@@ -108,7 +107,10 @@ impl Lifetime {
                 .map_or(0, |left| sent.saturating_add(nanos(left / 2)));
             self.set(cookie, is_login, || {
                 let of_cookie = left.map(|left| end(left).max(earliest));
-                of_cookie.into_iter().chain(token_time_left(value).map(end)).min()
+                of_cookie
+                    .into_iter()
+                    .chain(token_time_left(value, unix_time()).map(end))
+                    .min()
             });
         }
         let credentials = &self.credentials;
@@ -158,52 +160,15 @@ impl Lifetime {
     }
 }
 
-fn earlier(one: Option<Duration>, other: Option<Duration>) -> Option<Duration> {
-    one.into_iter().chain(other).min()
-}
-
-/// A positive number of seconds, which some services write as a string.
-fn seconds(value: &Value) -> Option<Duration> {
-    let seconds = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
-    Duration::try_from_secs_f64(seconds)
-        .ok()
-        .filter(|time| !time.is_zero())
-}
-
-/// The `expires_in` of a JSON `response` (RFC 6749, section 5.1).
+/// The lifetime that a JSON `response` states.
 fn expires_in(steps: Steps<'_>, step: usize, response: &Response) -> Option<Duration> {
     let request = steps.scenario.steps[step].request();
     let body = request.decode(response, Duration::ZERO, |view| {
         serde_json::from_str::<Value>(&view.text()).ok()
     });
-    find_expires_in(&body.ok()??)
+    stated_in_json(&body.ok()??, unix_time())
 }
 
-/// Many services wrap their token in an envelope, or write names in camel case.
-fn find_expires_in(value: &Value) -> Option<Duration> {
-    let fields = value.as_object()?.iter();
-    let stated = fields.filter_map(|(name, value)| match name.as_str() {
-        "expires_in" | "expiresIn" | "ExpiresIn" => seconds(value),
-        _ => find_expires_in(value),
-    });
-    stated.min()
-}
-
-/// For how much longer a JSON Web Token is valid (RFC 7519, section 4.1.4). None for any other text.
-fn token_time_left(token: &str) -> Option<Duration> {
-    let payload = URL_SAFE_NO_PAD
-        .decode(token.split('.').nth(1)?.trim_end_matches('='))
-        .ok()?;
-    let claims: Value = serde_json::from_slice(&payload).ok()?;
-    let expiry = seconds(claims.get("exp")?)?;
-    let by_own_clock = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .ok()
-        .and_then(|now| expiry.checked_sub(now));
-    // The issuer's clock may be ahead of this one.
-    let by_issuer = claims
-        .get("iat")
-        .and_then(seconds)
-        .and_then(|issued| expiry.checked_sub(issued));
-    earlier(by_own_clock, by_issuer)
+fn unix_time() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

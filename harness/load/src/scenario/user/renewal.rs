@@ -1,4 +1,4 @@
-//! What a user does after a denial: a 401, a 403, or a redirect that no check accepts.
+//! What a user does after a denial: a 401, a 403, a redirect that no check accepts, or what the load's `denied` describes.
 //!
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
@@ -13,6 +13,7 @@ use tally_clients::Exchange;
 use tally_history::{Cause, Completion, Outcome, Status};
 
 use super::User;
+use crate::protocol::BODY_ERROR;
 use crate::scenario::step::Steps;
 
 /// The denials of one iteration.
@@ -97,6 +98,8 @@ impl User {
         if is_login || !(is_turned_away || steps.needs_login(done)) {
             if done.outcome == Outcome::Ok {
                 self.lifetime.note(steps, step, &self.session, exchange);
+            } else if !is_login && self.lifetime.may_have_ended(steps, step, now) {
+                suggest_denied(steps, done);
             }
             return false;
         }
@@ -121,5 +124,23 @@ impl User {
             steps.forget_captures(step, &mut self.session);
         }
         repeats
+    }
+}
+
+/// Adds to the reason of a failure that only the experiment can say whether it is a denial.
+fn suggest_denied(steps: Steps<'_>, done: &mut Completion) {
+    let may_be_denial = match done.cause {
+        Some(Cause::Check) => !done.too_slow,
+        Some(Cause::Status) => matches!(done.status, Some(Status::Http(400..500) | BODY_ERROR)),
+        _ => false,
+    };
+    if may_be_denial
+        && !done.elsewhere
+        && steps.scenario.spec.denied.is_none()
+        && let Some(reason) = &mut done.reason
+    {
+        reason.push_str(
+            "; its login may have ended: if this response says so, describe it with `denied` in the load",
+        );
     }
 }

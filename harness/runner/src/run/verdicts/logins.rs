@@ -32,6 +32,7 @@ enum Statement {
     None,
     SessionKey,
     ExpiresIn,
+    ExpiresInMillis,
     Token,
     Cookie,
     /// Each response prolongs the cookie, so the login never expires.
@@ -43,6 +44,8 @@ enum Denial {
     Status(u16),
     Redirect(&'static str),
     FollowedRedirect(&'static str),
+    /// A page with this status, which the load describes with `denied`.
+    Page(u16),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +90,7 @@ impl Case {
                     Statement::None,
                     Statement::SessionKey,
                     Statement::ExpiresIn,
+                    Statement::ExpiresInMillis,
                     Statement::Token,
                     Statement::Cookie,
                     Statement::RollingCookie,
@@ -99,6 +103,8 @@ impl Case {
                     Denial::Status(403),
                     Denial::Redirect(page),
                     Denial::FollowedRedirect(page),
+                    Denial::Page(200),
+                    Denial::Page(419),
                 ],
             ),
             steps: pick(
@@ -136,6 +142,9 @@ impl Case {
         );
         if self.statement == Statement::SessionKey {
             text += "session = '10s'\n";
+        }
+        if matches!(self.denial, Denial::Page(_)) {
+            text += "denied = \"body == 'Sign in'\"\n";
         }
         if self.fault.is_some() {
             text += "[[fault]]\nname = 'crash'\nkind = 'kill'\nat = '24s'\nfor = '10ms'\n";
@@ -185,6 +194,9 @@ impl Site {
             let (header, body) = match case.statement {
                 Statement::None | Statement::SessionKey => ("", r#"{"token": "opaque"}"#.to_owned()),
                 Statement::ExpiresIn => ("", r#"{"token": "opaque", "expires_in": 10}"#.to_owned()),
+                Statement::ExpiresInMillis => {
+                    ("", r#"{"token": "opaque", "expires_in_ms": 10000}"#.to_owned())
+                }
                 Statement::Token => ("", format!(r#"{{"token": "e30.{CLAIMS}.signature"}}"#)),
                 Statement::Cookie | Statement::RollingCookie => (COOKIE, r#"{"token": "opaque"}"#.to_owned()),
             };
@@ -233,11 +245,12 @@ impl Site {
         }
 
         // Only the confirmation of a write may have been turned away.
-        if path != "/account" && !matches!(case.denial, Denial::Status(_)) {
+        if path != "/account" && !matches!(case.denial, Denial::Status(_) | Denial::Page(_)) {
             self.writes.push(path.to_owned());
         }
         match case.denial {
             Denial::Status(status) => (format!("{status} No\r\n\r\n"), None),
+            Denial::Page(status) => (format!("{status} No\r\n\r\nSign in"), None),
             Denial::Redirect(page) => (format!("303 See\r\nLocation: {page}\r\n\r\n"), None),
             Denial::FollowedRedirect(page) => {
                 ("200 OK\r\n\r\nSign in".to_owned(), Some(vec![page.to_owned()]))
