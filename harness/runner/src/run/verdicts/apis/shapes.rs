@@ -118,6 +118,8 @@ struct Shape {
     crash: u32,
     /// The next one takes effect, but gets no response. Otherwise the service is back before it.
     has_victim: bool,
+    /// That victim is refused with a 429 instead, and has no effect.
+    refuses_victim: bool,
     defect: Option<Defect>,
 }
 
@@ -209,6 +211,7 @@ impl Shape {
                 }),
             has_busy_reads: check != Check::Status && random.random_bool(0.15),
             has_victim: random.random_bool(0.7),
+            refuses_victim: seed % 4 == 3,
             crash: random.random_range(8..ITERATIONS - 1),
             defect: random.random_bool(0.5).then_some(defect),
         };

@@ -18,6 +18,7 @@ fn plain(flow: Flow, crash: u32) -> Shape {
         has_busy_reads: false,
         crash,
         has_victim: true,
+        refuses_victim: false,
         defect: None,
     }
 }
@@ -172,20 +173,27 @@ fn one_pass_of_a_loop_does_not_vouch_for_those_that_no_check_sees() {
 #[test]
 fn a_loop_that_the_service_ends_is_not_held_to_the_length_that_it_had_in_the_rehearsal() {
     // Request 10 creates a note, and the next four fill it. In the rehearsal, two did.
-    for (crash, has_victim, defect, expected) in [
-        (13, true, None, Exit::Inconclusive),
-        (13, false, None, Exit::Pass),
+    for (crash, (has_victim, refuses_victim), defect, expected) in [
+        (13, (true, false), None, Exit::Inconclusive),
+        (13, (true, true), None, Exit::Inconclusive),
+        (13, (false, false), None, Exit::Pass),
         // The replies to the passes differ, so one that the check never saw may have been a refusal.
-        (15, false, Some(Defect::RollsBack(1)), Exit::Inconclusive),
+        (15, (false, false), Some(Defect::RollsBack(1)), Exit::Inconclusive),
     ] {
         let shape = Shape {
             has_victim,
+            refuses_victim,
             defect,
             ..plain(Flow::Fills, crash)
         };
         let report = Notes::of(&shape).run("later-1", defect);
         let doubts: Vec<_> = report.doubts().collect();
         assert_eq!(verdict(&report), expected, "{shape:?}: {doubts:?}");
+        assert_eq!(
+            format!("{doubts:?}").contains("was cut short"),
+            has_victim,
+            "{shape:?}: {doubts:?}"
+        );
     }
 }
 

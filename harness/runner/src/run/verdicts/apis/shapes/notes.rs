@@ -174,10 +174,17 @@ impl<'a> Notes<'a> {
 
         state.reads += u32::from(request.starts_with(b"GET"));
         let target = std::str::from_utf8(request).unwrap().split(' ').nth(1).unwrap();
-        let (status, body) = self.respond(state, &target.split('/').skip(1).collect::<Vec<_>>(), is_victim);
+        let is_refused = is_victim && self.shape.refuses_victim;
+        let (status, body) = if is_refused {
+            (429, json!({}))
+        } else {
+            self.respond(state, &target.split('/').skip(1).collect::<Vec<_>>(), is_victim)
+        };
         if is_victim {
             state.crash();
             state.now += DOWNTIME;
+        }
+        if is_victim && !is_refused {
             (sent.error, sent.failure) = (Some(SendError::Unknown), Some(Failure::Reset));
             return Exchange { sent, response: None };
         }
