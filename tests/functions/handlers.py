@@ -366,7 +366,10 @@ def handler(_):
 
     def test_native_code_is_refused_with_the_reason(self):
         write("app/native.abi3.so", b"\x7fELF")
-        self.assertIn("must be pure Python", deploy("app/handler.py", "import native", succeeds=False))
+        self.assertIn("native is native code", deploy("app/handler.py", "import native", succeeds=False))
+        write("app/arrays/_core.cpython-313-x86_64-linux-gnu.so", b"\x7fELF")
+        write("app/arrays/__init__.py", "try: from ._core import *\nexcept ImportError as error: raise ImportError('install again') from error")
+        self.assertIn("arrays._core is native code", deploy("app/handler.py", "import arrays", succeeds=False))
 
     def test_a_handler_may_do_what_flask_would_refuse(self):
         source = """def handler(request):

@@ -1,6 +1,7 @@
 """The function's log, and how an exception looks in it."""
 
 import io
+import os
 import sys
 import traceback
 from typing import NoReturn
@@ -56,6 +57,18 @@ def hide_own_frames(report: traceback.TracebackException | None) -> None:
         hide_own_frames(related)
 
 
+def native_module(error: BaseException | None) -> str | None:
+    """The module whose import has failed because it is machine code. NumPy reports that as the cause of an error of its own."""
+    if error is None:
+        return None
+    if isinstance(error, ModuleNotFoundError) and error.name:
+        directory, _, stem = f"/app/{error.name.replace('.', '/')}".rpartition("/")
+        files = os.listdir(directory) if os.path.isdir(directory) else []
+        if any(file.startswith(f"{stem}.") and file.endswith((".so", ".pyd")) for file in files):
+            return error.name
+    return native_module(error.__context__)
+
+
 def fail(error: BaseException, entry: str) -> NoReturn:
     report = traceback.TracebackException.from_exception(error, lookup_lines=False)
     hide_own_frames(report)
@@ -63,7 +76,9 @@ def fail(error: BaseException, entry: str) -> NoReturn:
     text = "".join(report.format())
     if not places and 'File "/app/' not in text:
         text = f"{entry}: {text}"
-    if isinstance(error, ModuleNotFoundError):
+    if native := native_module(error):
+        text += f"{native} is native code, which a function cannot load. A package must be pure Python.\n"
+    elif isinstance(error, ModuleNotFoundError):
         text += MISSING_STANDARD_MODULE if (error.name or "").partition(".")[0] in sys.stdlib_module_names else MISSING_MODULE
 
     # The summary's message comes last, so that a long one cannot push the place out of the log.
