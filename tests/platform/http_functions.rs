@@ -218,6 +218,48 @@ fn what_cannot_be_served_gets_a_status_and_its_cause() {
 }
 
 #[test]
+fn a_function_has_every_path_of_its_own_host() {
+    let _turn = turn();
+    let sandbox = up(&["--protocol", "direct"]);
+    std::fs::write(sandbox.path("f.wasm"), guest(HEAD, CGI_ENVIRONMENT)).unwrap();
+    let deployed = sandbox.tally(&["deploy", "show", "f.wasm", "--http"]).expect(0);
+    let host = format!("show.fn.localhost:{}", state(&sandbox).http.port());
+    assert!(
+        deployed.err.contains(&format!("http://{host}/")),
+        "{}",
+        deployed.err
+    );
+
+    let client = GatewayClient::of(&sandbox);
+    for (method, path) in [
+        ("GET", "/"),
+        ("POST", "/metrics"),
+        ("PUT", "/v1/functions/show"),
+        ("GET", "/fn/show/a"),
+    ] {
+        let reply = client.send_to(&host, method, path, "", "").unwrap();
+        let text = reply.text();
+        assert!(
+            text.contains("SCRIPT_NAME=\0") && text.contains(&format!("PATH_INFO={path}\0")),
+            "{text}"
+        );
+        sandbox.write("answer.json", &certificate(&sandbox, &reply, "").text());
+        sandbox.tally(&["verify", "answer.json"]).expect(0);
+    }
+    let other = client
+        .send_to("nobody.fn.localhost", "GET", "/fn/show/", "", "")
+        .unwrap();
+    assert!(other.status == 404 && other.text().contains("no function `nobody`"));
+    assert_eq!(
+        client
+            .send_to("show.localhost", "GET", "/healthz", "", "")
+            .unwrap()
+            .status,
+        200
+    );
+}
+
+#[test]
 fn variables_reach_their_function_and_nobody_else() {
     const SECRET: &str = "hunter2 %41=\u{e9}\nend";
     let _turn = turn();

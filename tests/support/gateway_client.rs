@@ -89,11 +89,22 @@ impl GatewayClient {
 
     /// Each of the `headers` ends in CRLF.
     pub(crate) fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> std::io::Result<Reply> {
+        self.send_to(&self.0.to_string(), method, path, headers, body)
+    }
+
+    /// Like [`Self::send`], with this `Host`.
+    pub(crate) fn send_to(
+        &self,
+        host: &str,
+        method: &str,
+        path: &str,
+        headers: &str,
+        body: &str,
+    ) -> std::io::Result<Reply> {
         let stream = TcpStream::connect(self.0)?;
         let length = body.len();
         let head = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n{headers}Content-Length: {length}\r\n\r\n",
-            self.0
+            "{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}Content-Length: {length}\r\n\r\n"
         );
         // A gateway that refuses a long body may close the connection early; its response still counts.
         let _ = (&stream)

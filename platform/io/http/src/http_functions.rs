@@ -1,4 +1,4 @@
-//! `/fn/{name}/...`: passes any request to a function that is deployed for HTTP, and its certified response back.
+//! `/fn/{name}/...`, and every path on the host `{name}.fn.localhost`: passes any request to a function that is deployed for HTTP, and its certified response back.
 //!
 //! The platform's replicas run the function and certify its result. The time and the random seed are chosen here, once,
 //! so that every replica computes the same response.
@@ -9,12 +9,14 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response as HttpResponse};
 use tally_listen::ClientAddress;
 use tally_model::function::{Versions, is_function_name};
 use tally_model::http::{
     HOP_BY_HOP_HEADERS, Headers, HttpRequest, MAX_BODY_BYTES, MAX_HEAD_BYTES, PATH_PREFIX, access_digest,
+    function_of_host,
 };
 use tally_model::{AnswerMessage, Failure, RequestId};
 use tally_roles::gateway::Response;
@@ -28,6 +30,18 @@ use crate::{access, functions, input, read, submit};
 const CERTIFICATE_HEADER: HeaderName = HeaderName::from_static("tally-certificate");
 /// Every connection may hold a body of this size. Larger ones need a permit, so that all fit the gateway's memory.
 const SMALL_BODY_BYTES: usize = 16 << 10;
+
+/// Takes the requests to a function's own host, whatever route their path has on the gateway's.
+pub(crate) async fn serve_own_host(app: State<App>, request: Request, next: Next) -> HttpResponse {
+    match name_in_host(request.headers()) {
+        Some(_) => serve(app, request).await.into_response(),
+        None => next.run(request).await,
+    }
+}
+
+fn name_in_host(headers: &HeaderMap) -> Option<&str> {
+    function_of_host(headers.get(header::HOST)?.to_str().ok()?)
+}
 
 pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<HttpResponse, ApiError> {
     let handle = &app.handle;
@@ -133,14 +147,15 @@ async fn submit_request(
 
 fn function_name(head: &Parts) -> Result<&str, ApiError> {
     let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
-    let name = below_prefix.split('/').next().unwrap_or_default();
+    let in_host = name_in_host(&head.headers);
+    let name = in_host.or(below_prefix.split('/').next()).unwrap_or_default();
     if !is_function_name(name) {
         // An invalid name may be of any length, so only its start is quoted.
         return Err(functions::not_found(&format!("{name:.64}")));
     }
 
     // A service worker controls the folder of its script, which for `/fn/name` is that of all functions.
-    let is_outside_own_folder = name == below_prefix;
+    let is_outside_own_folder = in_host.is_none() && name == below_prefix;
     if is_outside_own_folder && head.headers.contains_key("service-worker") {
         let message = format!("a service worker must be below {PATH_PREFIX}{name}/");
         return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message));

@@ -102,6 +102,7 @@ pub(crate) fn router(app: App) -> Router {
             let message = "this path does not know that method; see /openapi.json";
             ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", message)
         })
+        .layer(from_fn_with_state(app.clone(), http_functions::serve_own_host))
         .layer(from_fn(unread::close))
         .layer(from_fn_with_state(app.clone(), record_metrics))
         .with_state(app)

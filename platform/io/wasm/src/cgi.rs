@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use tally_model::function::FORBIDDEN_CHARACTERS;
 use tally_model::http::{
     HOP_BY_HOP_HEADERS, Headers, HttpRequest, HttpResponse, MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_HEADERS,
-    PATH_PREFIX,
+    PATH_PREFIX, function_of_host,
 };
 
 /// Headers with which a function would act for the whole origin, which it shares with the gateway and other functions.
@@ -38,12 +38,15 @@ pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<
         }
     }
 
-    let script_name = format!("{PATH_PREFIX}{function}");
+    let host = variables.get("HTTP_HOST").cloned().unwrap_or_default();
+    let script_name = match function_of_host(&host) {
+        Some(_) => String::new(),
+        None => format!("{PATH_PREFIX}{function}"),
+    };
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
     let path_info = percent_decode_str(path.strip_prefix(&script_name).unwrap_or(path)).decode_utf8_lossy();
     // A NUL would end the environment variable early.
     let path_info = path_info.replace('\0', "\u{fffd}");
-    let host = variables.get("HTTP_HOST").cloned().unwrap_or_default();
     let (server, port) = match host.rsplit_once(':') {
         // In `[::1]` the last colon belongs to the IPv6 address, and no port follows.
         Some((server, port)) if !port.ends_with(']') => (server, port),

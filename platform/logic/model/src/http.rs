@@ -12,6 +12,9 @@ pub use identity::{access_digest, credentials, identity_digest};
 
 /// What precedes a function's name in its URL.
 pub const PATH_PREFIX: &str = "/fn/";
+/// What follows a function's name in its own host, where its paths begin at `/`. Clients resolve every name below `localhost` to
+/// loopback (RFC 6761, section 6.3).
+pub const HOST_SUFFIX: &str = ".fn.localhost";
 /// Bytes of a body. An answer has request and response in Base64, and must fit the 1 MiB of an SQS message.
 pub const MAX_BODY_BYTES: usize = 256 << 10;
 /// Bytes of the head of a request or response.
@@ -36,6 +39,11 @@ pub const HOP_BY_HOP_HEADERS: [&str; 9] = [
 
 /// Names in lower case and values, in their order.
 pub type Headers = Vec<(String, String)>;
+
+/// The name of the function whose own host is in this value of `Host`, if it is one.
+pub fn function_of_host(host: &str) -> Option<&str> {
+    host.split(':').next()?.strip_suffix(HOST_SUFFIX)
+}
 
 /// All that a function learns of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
