@@ -143,6 +143,54 @@ fn a_function_goes_back_a_version_and_outlives_a_stop() {
     assert!(!sandbox.path("state/data").exists());
 }
 
+/// Without a cache, as in pods, each member has to compile for itself.
+#[test]
+fn members_compile_a_large_module_at_its_deployment_unless_they_share_its_code() {
+    // The `min`, whether there is a cache, and whether the layer of calls then has a set without any call.
+    let cases = [("1", false, true), ("0", false, false), ("1", true, false)];
+    in_turns(cases, |(min, has_cache, has_set)| {
+        let sandbox = Sandbox::new();
+        let cache = if has_cache {
+            sandbox.path("cache")
+        } else {
+            "/dev/null/cache".into()
+        };
+        let text = format!(
+            "version = 1\nname = 'idle'\nphases.measure = '1s'\nload = [{{ name = 'l', rate = '1/s', expr = ['1+1'] }}]\n\
+             platform = {{ protocol = 'direct', min = {min}, scale_down_after = '100ms' }}"
+        );
+        let up = ["up", &sandbox.write("idle.toml", &text), "--wait", "100"];
+        sandbox
+            .start_with(&up, &[("XDG_CACHE_HOME", &cache)])
+            .wait()
+            .expect(0);
+        let mut operator = Operator::new(state(&sandbox).supervisor).unwrap();
+        let mut call_members = || {
+            let pods = operator.status().unwrap().pods;
+            pods.iter()
+                .filter(|occupant| occupant.pod.node.runs_functions())
+                .count()
+        };
+
+        deploy(&sandbox, "small", "", ECHO);
+        assert_eq!(call_members(), 0);
+        deploy(
+            &sandbox,
+            "large",
+            "",
+            &format!("{ECHO} {}", "nop ".repeat(256 << 10)),
+        );
+        assert_eq!(call_members() > 0, has_set);
+        let listed = sandbox.tally(&["functions", "--json"]).expect(0).json();
+        assert_eq!(listed["functions"][0]["preload"] == true, !has_cache, "{listed}");
+
+        sandbox.tally(&["functions", "--remove", "large"]).expect(0);
+        until("the idle set to go", || (call_members() == 0).then_some(()));
+        sandbox.tally(&["deploy", "large", "f.wasm"]).expect(0);
+        assert_eq!(call(&sandbox, "large", "7").text(), "7");
+    });
+}
+
 #[test]
 fn what_a_function_writes_does_not_style_the_terminal() {
     let _turn = turn();

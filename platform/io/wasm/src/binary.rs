@@ -8,6 +8,7 @@ pub(crate) const TYPE_SECTION: u8 = 1;
 pub(crate) const IMPORT_SECTION: u8 = 2;
 pub(crate) const MEMORY_SECTION: u8 = 5;
 pub(crate) const EXPORT_SECTION: u8 = 7;
+pub(crate) const CODE_SECTION: u8 = 10;
 pub(crate) const DATA_SECTION: u8 = 11;
 pub(crate) const DATA_COUNT_SECTION: u8 = 12;
 

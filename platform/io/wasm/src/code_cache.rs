@@ -63,6 +63,10 @@ impl CodeCache {
         })
     }
 
+    pub(crate) fn is_writable(&self) -> bool {
+        tempfile::tempfile_in(&self.directory).is_ok()
+    }
+
     /// Settles all new entries. Another process may be doing the same, so a file that has gone is no error.
     pub(crate) fn settle(&self) {
         let children = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();

@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError, Weak};
 
 use wasmtime::{Config, Enabled, Module, PoolingAllocationConfig, WasmFeatures};
 
+use crate::binary::{CODE_SECTION, section};
 use crate::code_cache::{self, CodeCache};
 use crate::fuel::operator_costs;
 use crate::limits::{MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_TABLE_ELEMENTS, MAX_TABLES};
@@ -32,6 +34,12 @@ pub fn engine_name() -> String {
     format!("wasmtime/{REVISION} on {}", std::env::consts::ARCH)
 }
 
+/// The bytes of WebAssembly code that this process has compiled and could not keep, so that any other has to compile them again.
+/// In a pod that is all but the interpreters of its image.
+pub fn unkept_code_bytes() -> usize {
+    Engine::shared().map_or(0, |engine| engine.unkept_code_bytes.load(Ordering::Relaxed))
+}
+
 /// The engine cannot be set up on this host.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("this host cannot run functions, as under a limit on virtual memory (`ulimit -v`): {0:#}")]
@@ -51,6 +59,7 @@ pub(crate) struct Engine {
     cache: Option<CodeCache>,
     /// By the digest of the module, so that all handlers of an interpreter share its code.
     compiled: Mutex<BTreeMap<[u8; 32], Weak<CodeCell>>>,
+    unkept_code_bytes: AtomicUsize,
 }
 
 impl Engine {
@@ -69,6 +78,7 @@ impl Engine {
             inner: inner.map_err(|error| NoEngine(Arc::new(error)))?,
             cache,
             compiled: Mutex::default(),
+            unkept_code_bytes: AtomicUsize::new(0),
         })
     }
 
@@ -89,6 +99,8 @@ impl Engine {
     }
 
     fn compile(&self, module: &[u8]) -> Result<Module, String> {
+        let hits = || self.cache.as_ref().map(|cache| cache.inner.cache_hits());
+        let earlier_hits = hits();
         let compiled = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().stack_size(COMPILER_STACK_BYTES);
             let compiling = thread.spawn_scoped(scope, || Module::from_binary(&self.inner, module))?;
@@ -97,6 +109,10 @@ impl Engine {
                 .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         });
         self.cache.iter().for_each(CodeCache::settle);
+        if hits() == earlier_hits && !self.cache.as_ref().is_some_and(CodeCache::is_writable) {
+            let code = section(module, CODE_SECTION).unwrap_or_default();
+            self.unkept_code_bytes.fetch_add(code.len(), Ordering::Relaxed);
+        }
         compiled.map_err(|error| format!("{error:#}"))
     }
 }

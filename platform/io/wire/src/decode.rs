@@ -15,6 +15,13 @@ use crate::{call_output, proto, set_message, types};
 /// Large enough for the RSA votes of seven members and the longest outcome.
 const MAX_CERTIFICATE_BYTES: usize = 32 * 1024;
 
+fn to_version(bytes: Vec<u8>) -> Result<Version, Error> {
+    bytes
+        .try_into()
+        .map(Version)
+        .map_err(|_| Error::OutOfRange("version"))
+}
+
 pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
     Ok(match packet.kind.ok_or(Error::Missing("kind"))? {
         Kind::Configure(record) => Packet::Configure(types::to_record(record)?),
@@ -27,16 +34,12 @@ pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
             leader: types::narrow_to_u8(led.leader, "leader")?,
         }),
         Kind::Module(chunk) => Packet::Module(ModuleChunk {
-            version: Version(
-                chunk
-                    .version
-                    .try_into()
-                    .map_err(|_| Error::OutOfRange("version"))?,
-            ),
+            version: to_version(chunk.version)?,
             index: chunk.index,
             bytes: chunk.bytes,
             engine: chunk.engine,
         }),
+        Kind::Preload(version) => Packet::Preload(to_version(version)?),
         Kind::Query(query) => Packet::Query(Query {
             asked_at: Instant::from_nanos(query.asked_at),
             tasks: decode_queried_tasks(query.tasks)?,

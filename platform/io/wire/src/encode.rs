@@ -22,6 +22,7 @@ pub(crate) fn packet(packet: &Packet) -> proto::Packet {
             bytes: chunk.bytes.clone(),
             engine: chunk.engine.clone(),
         }),
+        Packet::Preload(version) => Kind::Preload(version.0.to_vec()),
         Packet::Query(query) => Kind::Query(proto::Query {
             asked_at: query.asked_at.as_nanos(),
             tasks: query.tasks.iter().copied().map(types::task_id).collect(),

@@ -262,6 +262,7 @@ fn packet() -> impl Strategy<Value = Packet> {
                 }))
             }),
         fault().prop_map(Packet::Suspect),
+        any::<[u8; 32]>().prop_map(|digest| Packet::Preload(tally_model::function::Version(digest))),
         (any::<u32>(), any::<u8>()).prop_map(|(epoch, leader)| Packet::Led(Led {
             epoch: Epoch(epoch),
             leader

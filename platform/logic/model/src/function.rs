@@ -28,6 +28,10 @@ pub const MAX_SYNTHETIC_FUNCTIONS: usize = 500;
 pub const CALLS_PER_MODULE: usize = 2;
 /// Calls that a member runs at a time, across all modules. Each call may take all the memory that a guest can have.
 pub const CALLS_PER_MEMBER: usize = CALLS_PER_MODULE + 1;
+/// How long a client waits for a deployment or a rollback, in which the gateway and then the members compile the module.
+pub const CHANGE_TIMEOUT: Duration = Duration::from_mins(4);
+/// What precedes a function's name in the key of its [`Function`] in the store.
+pub const FUNCTION_PREFIX: &str = "function/";
 /// The environment variable that gives the gateway and its clients the token for changing functions.
 pub const TOKEN_VARIABLE: &str = "TALLY_DEPLOY_TOKEN";
 /// What [`is_function_name`] accepts, for messages.
@@ -144,6 +148,9 @@ pub struct Function {
     /// The names of its variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variables: Vec<String>,
+    /// Whether members compile it ahead of its calls, because each has to and that takes long.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preload: bool,
     /// The version that this one replaced. Only one is kept: its own `previous` is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Box<Self>>,

@@ -16,8 +16,8 @@ use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
-    Change, Deadline, Instant, Layer, Machine, Observation, PlatformConfig, Put, QueueName, Scaler, SetId,
-    SetRecord, SetState,
+    Change, Deadline, Instant, Layer, Machine, Observation, Operation, PlatformConfig, Put, QueueName,
+    Scaler, SetId, SetRecord, SetState,
 };
 use tally_scaling::{ExternalScaler, NoExternalScaler, PolicySet, ProgramPolicy, Rules, SignalError};
 
@@ -41,6 +41,8 @@ pub enum Event {
         /// The number of tasks.
         count: u64,
     },
+    /// Whether the layer of calls has to keep a set, because a new one would first compile for long.
+    KeepCallSet(bool),
 }
 
 /// The commands that an [`Autoscaler`] issues.
@@ -86,6 +88,8 @@ impl fmt::Debug for ExternalScalers {
 pub struct Autoscaler {
     rules: Rules,
     tick_interval: Duration,
+    /// The layer that takes the calls of deployed functions.
+    call_layer: Layer,
     has_opened_watches: bool,
     next_tick: Instant,
     /// The layers that are being scaled.
@@ -134,6 +138,7 @@ impl Autoscaler {
         Self {
             rules: config.scaling_rules(),
             tick_interval: config.timing.scale_tick.max(Duration::from_millis(1)),
+            call_layer: config.layer_of(Operation::Call),
             has_opened_watches: false,
             next_tick: Instant::ZERO,
             active_scalers,
@@ -371,6 +376,18 @@ impl Machine for Autoscaler {
                 scaler.on_enqueued(now, count);
                 if is_deciding {
                     scaler.poll_if_due(now, out);
+                }
+            }
+            Event::KeepCallSet(keeps_set) => {
+                if keeps_set {
+                    self.activate(self.call_layer, now, out);
+                }
+                let is_deciding = self.is_deciding;
+                if let Some(scaler) = self.scaler_mut(self.call_layer) {
+                    scaler.keeps_set = keeps_set;
+                    if is_deciding {
+                        scaler.poll_depth(now, out);
+                    }
                 }
             }
             Event::Port(event) => self.on_port_event(now, event, out),

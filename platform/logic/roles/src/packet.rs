@@ -30,6 +30,8 @@ pub enum Packet {
     Set(Message),
     /// A member asks control for a part of a module, or control answers. No state machine sees it.
     Module(ModuleChunk),
+    /// Control to a member: compile this module now. The member sends it back once it has tried. No state machine sees it.
+    Preload(Version),
     /// Control to a member: what do you have?
     Query(Query),
     /// A member to control: the answer to a [`Packet::Query`].

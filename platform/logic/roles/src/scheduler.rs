@@ -246,10 +246,15 @@ impl Machine for Scheduler {
                 Packet::Configure(_)
                 | Packet::Query(_)
                 | Packet::Module(_)
+                | Packet::Preload(_)
                 | Packet::Assign(_)
                 | Packet::Set(_) => {}
             },
             Event::ModuleGone(version) => self.on_module_gone(now, version, out),
+            Event::Compiling { set, versions } => {
+                self.sets.set_compiling(set, &versions);
+                self.dispatch(now, set.layer, out);
+            }
             Event::PeerUp(node) => self.on_peer_up(now, node, out),
             Event::PeerLost(node) => self.on_peer_lost(now, node, out),
             Event::Trigger { call } => {

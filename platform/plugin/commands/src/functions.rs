@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use tally_history::utc_time;
-use tally_model::function::{Function, LogEntry, Variables};
-use tally_model::http::PATH_PREFIX;
+use tally_model::function::{CHANGE_TIMEOUT, Function, LogEntry, Variables};
+use tally_model::http::{HOST_SUFFIX, PATH_PREFIX};
 use tally_output::{CommandError, Exit, Output};
 use tally_wasm::{Deployment, ReadError, read_function};
 
@@ -18,22 +18,30 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, CommandError> {
     let variables = read_variables(&args.env).map_err(CommandError::bad_input)?;
-    let module = read_with_progress(args, &variables, output).map_err(|error| {
-        let error = match error {
-            ReadError::MissingInterpreter(_) | ReadError::BadInterpreter { .. } => {
-                CommandError::environment(error)
-            }
-            _ => CommandError::bad_input(error),
-        };
-        error.context(args.module.display())
-    })?;
-    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP)?;
+    let deployment = Deployment {
+        name: &args.name,
+        is_http: args.http,
+        variables: &variables,
+    };
+    let loading = format!("loading {}", args.module.display());
+    let module =
+        with_progress(output, &loading, || read_function(&args.module, &deployment)).map_err(|error| {
+            let error = match error {
+                ReadError::MissingInterpreter(_) | ReadError::BadInterpreter { .. } => {
+                    CommandError::environment(error)
+                }
+                _ => CommandError::bad_input(error),
+            };
+            error.context(args.module.display())
+        })?;
+    let mut client = gateway::connect_with_timeout(args.platform, NO_PLATFORM_HELP, CHANGE_TIMEOUT)?;
 
     let token = gateway::deploy_token(args.platform);
     let query = if args.http { "?http=true" } else { "" };
     let path = format!("/v1/functions/{}{query}", args.name);
-    let mut reply =
-        client.change_function_with_variables("PUT", &path, token.as_deref(), &variables, &module);
+    let mut reply = with_progress(output, "the platform compiles it", || {
+        client.change_function_with_variables("PUT", &path, token.as_deref(), &variables, &module)
+    });
     // A gateway that refuses the token closes the connection during a large upload. A second request, without
     // the module, gets to read the refusal.
     if reply.is_err()
@@ -53,33 +61,32 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, CommandErro
                 "next: curl -i http://{address}{PATH_PREFIX}{}/",
                 function.name
             ));
+            if address.ip().is_loopback() {
+                let (name, port) = (&function.name, address.port());
+                output.note(&format!(
+                    "or, if its routes begin at `/`: curl -i http://{name}{HOST_SUFFIX}:{port}/"
+                ));
+            }
         }
         _ => output.note(&format!("next: tally calc '{}(\"ARGUMENT\")'", function.name)),
     }
     Ok(Exit::Pass)
 }
 
-/// A handler with large dependencies takes a while to load.
-fn read_with_progress(args: &Deploy, variables: &Variables, output: &Output) -> Result<Vec<u8>, ReadError> {
-    let deployment = Deployment {
-        name: &args.name,
-        is_http: args.http,
-        variables,
-    };
+/// Runs `work`, and shows `text` while it takes long.
+fn with_progress<T: Send>(output: &Output, text: &str, work: impl FnOnce() -> T + Send) -> T {
     let mut progress = None;
     std::thread::scope(|scope| {
         // Nothing is sent: the channel closes when the thread ends.
         let (running, ended) = mpsc::sync_channel::<()>(0);
-        let reader = scope.spawn(move || {
+        let worker = scope.spawn(move || {
             let _running = running;
-            read_function(&args.module, &deployment)
+            work()
         });
         while ended.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            progress
-                .get_or_insert_with(|| output.progress())
-                .tick(&format!("loading {}", args.module.display()));
+            progress.get_or_insert_with(|| output.progress()).tick(text);
         }
-        reader
+        worker
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -125,7 +132,7 @@ fn note_dropped_settings(function: &Function, output: &Output) {
 }
 
 pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, CommandError> {
-    let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP)?;
+    let mut client = gateway::connect_with_timeout(args.platform, NO_PLATFORM_HELP, CHANGE_TIMEOUT)?;
     let mut send_with_token = |method: &str, path: String| {
         let token = gateway::deploy_token(args.platform);
         client.change_function(method, &format!("/v1/functions/{path}"), token.as_deref(), &[])
@@ -136,7 +143,10 @@ pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, CommandErro
         output.line(&format!("removed {name}"));
         output.document(&json!({ "removed": function }));
     } else if let Some(name) = &args.rollback {
-        let function: Function = gateway::parse_reply(send_with_token("POST", format!("{name}/rollback")))?;
+        let function: Function =
+            gateway::parse_reply(with_progress(output, "the platform compiles it", || {
+                send_with_token("POST", format!("{name}/rollback"))
+            }))?;
         output.line(&format!("{name}@{}", function.version));
         output.document(&function);
     } else if let Some(name) = &args.log {

@@ -44,9 +44,17 @@ pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
 
 /// A client of that gateway. `help` is the remedy if there is none.
 pub(crate) fn connect(args: GatewayArgs, help: &str) -> Result<Client, CommandError> {
+    connect_with_timeout(args, help, TIMEOUT)
+}
+
+pub(crate) fn connect_with_timeout(
+    args: GatewayArgs,
+    help: &str,
+    timeout: Duration,
+) -> Result<Client, CommandError> {
     let address =
         find_address(args).ok_or_else(|| CommandError::setup("no platform is running").with_help(help))?;
-    Ok(Client::new(address, TIMEOUT))
+    Ok(Client::new(address, timeout))
 }
 
 /// Why the gateway refused a request.

@@ -21,9 +21,6 @@ use crate::gateway::Client;
 use crate::modules::{FunctionError, Module, Modules, refuse_secrets_in_expressions};
 use crate::world::World;
 
-/// Long enough for the largest module on a slow disk.
-const DEPLOY_TIMEOUT: Duration = Duration::from_mins(1);
-
 /// The compiled modules of an experiment, and the expressions that call them.
 #[derive(Debug, Default)]
 pub struct Functions {
@@ -153,7 +150,7 @@ impl Functions {
 
     /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
     pub(crate) fn deploy(&mut self, world: &dyn World) -> Result<(), String> {
-        let mut client = Client::new(world.http(), DEPLOY_TIMEOUT);
+        let mut client = Client::new(world.http(), tally_model::function::CHANGE_TIMEOUT);
         // The gateway refuses calls of an ambiguous name, which must not count against the platform.
         let synthetic_names = self
             .versions

@@ -9,7 +9,7 @@ use tally_roles::port::{PortCommand, PortEvent};
 use tally_runtime::{Inbox, inbox};
 use tally_supervisor::Script;
 
-use crate::{RoleContext, World};
+use crate::{RoleContext, World, preload};
 
 /// How long a scaling decision may wait for the user's policy program. It is short because other roles run on the
 /// same threads; a late answer is used in the next decision.
@@ -51,6 +51,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
         Command::Port(command) => runner.run(command),
         Command::Observe(observation) => role_context.observe(&observation),
     };
+    context.spawn_until_shutdown(preload::keep_set(context.clone(), sender.clone()));
     context.drive(machine, Vec::new(), receiver, execute);
     sender
 }

@@ -70,10 +70,12 @@ fn certifiable_outcome(execution: &Execution) -> Option<Arc<Outcome>> {
 /// Runs the calls of one member, and caches their results.
 pub(crate) struct Calls {
     me: NodeId,
-    modules: Modules,
+    pub(crate) modules: Modules,
     guests: Guests,
     results: Mutex<Results>,
     permits_by_sender: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
+    /// Lets one module be preloaded at a time.
+    preload_permit: Arc<Semaphore>,
 }
 
 impl Calls {
@@ -89,6 +91,7 @@ impl Calls {
             guests: Guests::new(cpu_time),
             results: Mutex::default(),
             permits_by_sender: Mutex::default(),
+            preload_permit: Arc::new(Semaphore::new(1)),
         })
     }
 
@@ -119,6 +122,11 @@ impl Calls {
 
         match packet {
             Packet::Module(chunk) if from == NodeId::Control => self.modules.receive_chunk(chunk),
+            Packet::Preload(version) if from == NodeId::Control => {
+                // The scheduler repeats its request until it has an answer.
+                let permit = Arc::clone(&self.preload_permit).try_acquire_owned().ok()?;
+                tokio::spawn(async move { calls.modules.preload(version, permit).await });
+            }
             // The worker announces a call: run it now, so that the result is cached when the proposal arrives.
             Packet::Assign(task)
                 if is_replica && task.job.runs_module() && matches!(from, NodeId::Worker(_)) =>

@@ -98,6 +98,12 @@ impl<W: World> RoleContext<W> {
         }
     }
 
+    /// Runs `task`, and drops it at the shutdown.
+    pub fn spawn_until_shutdown(&self, task: impl Future<Output: Send> + Send + 'static) {
+        self.tasks
+            .spawn(self.shutdown.clone().run_until_cancelled_owned(task));
+    }
+
     /// Records an observation.
     pub fn observe(&self, observation: &Observation) {
         (self.observer)(observation);

@@ -38,13 +38,7 @@ pub fn start<W: World>(
 
     let (large_sender, large_receiver) = mpsc::channel(LARGE_ANSWER_CAPACITY);
     let store = Arc::clone(&context.ports.metadata);
-    let discard_old_answers = large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES);
-    context.tasks.spawn(
-        context
-            .shutdown
-            .clone()
-            .run_until_cancelled_owned(discard_old_answers),
-    );
+    context.spawn_until_shutdown(large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES));
 
     let (sender, receiver) = inbox();
     let mut machine = Gateway::of_platform(&context.platform);
@@ -57,9 +51,7 @@ pub fn start<W: World>(
     if let Some(max_batch) = <W::Queue as Queue>::MAX_BATCH {
         machine.enable_parallel_receives(max_batch);
     }
-    let measuring = report_space(Arc::clone(&context.ports.metadata), sender.clone());
-    let shutdown = context.shutdown.clone();
-    context.tasks.spawn(shutdown.run_until_cancelled_owned(measuring));
+    context.spawn_until_shutdown(report_space(Arc::clone(&context.ports.metadata), sender.clone()));
 
     let runner = context.port_runner(sender.clone(), GatewayEvent::Port);
     let role_context = context.clone();

@@ -40,6 +40,7 @@ mod large_answers;
 mod lies;
 mod modules;
 pub mod node;
+mod preload;
 mod registry;
 pub mod scheduler;
 pub mod status;

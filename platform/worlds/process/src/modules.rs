@@ -62,8 +62,20 @@ impl Modules {
         }
     }
 
-    /// Takes a chunk that the scheduler sent.
+    /// Asks a scheduler that has just connected for its engine, which comes with any chunk. It may be of another release.
+    pub(crate) fn recheck_engine(&self) {
+        let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((version, _)) = cache.front() {
+            // No module has such a chunk, so the answer is short.
+            self.request_chunk(*version, u32::MAX);
+        }
+    }
+
+    /// Takes a chunk that the scheduler sent. If that has another engine, so may the other members, and no module is run any more.
     pub(crate) fn receive_chunk(&self, chunk: ModuleChunk) {
+        if chunk.engine != engine_name() {
+            self.cache.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        }
         let _nobody_waits = self.chunks.send(chunk);
     }
 
@@ -79,6 +91,15 @@ impl Modules {
             .inspect_err(|problem| tracing::warn!(%version, problem, "a module was not loaded"))
             .ok()
             .cloned()
+    }
+
+    /// Loads a module, and tells the scheduler. A failure counts too: a call then tries again, and goes elsewhere.
+    pub(crate) async fn preload(&self, version: Version, permit: OwnedSemaphorePermit) {
+        self.get(version).await;
+        // The answer brings the next request at once.
+        drop(permit);
+        self.transport
+            .send(NodeId::Control, tally_wire::encode(&Packet::Preload(version)));
     }
 
     /// Finds or creates the entry of a version, and marks it as the most recently used.
@@ -160,8 +181,7 @@ impl Modules {
         Ok(Module::new(program, permit))
     }
 
-    async fn fetch_chunk(&self, version: Version, index: u32) -> Option<ModuleChunk> {
-        let mut chunks = self.chunks.subscribe();
+    fn request_chunk(&self, version: Version, index: u32) {
         // A chunk without bytes is a request for them.
         let request = Packet::Module(ModuleChunk {
             version,
@@ -169,9 +189,13 @@ impl Modules {
             bytes: None,
             engine: engine_name(),
         });
+        self.transport.send(NodeId::Control, tally_wire::encode(&request));
+    }
 
+    async fn fetch_chunk(&self, version: Version, index: u32) -> Option<ModuleChunk> {
+        let mut chunks = self.chunks.subscribe();
         for _ in 0..CHUNK_ATTEMPTS {
-            self.transport.send(NodeId::Control, tally_wire::encode(&request));
+            self.request_chunk(version, index);
             let deadline = tokio::time::Instant::now() + CHUNK_TIMEOUT;
             while let Ok(Ok(chunk)) = tokio::time::timeout_at(deadline, chunks.recv()).await {
                 if chunk.version == version && chunk.index == index {
@@ -203,7 +227,7 @@ mod tests {
 
     /// A scheduler of an earlier release names no engine.
     #[tokio::test]
-    async fn a_member_takes_a_module_only_from_a_scheduler_with_its_engine() {
+    async fn a_member_takes_and_keeps_a_module_only_under_a_scheduler_with_its_engine() {
         for (engine, is_taken) in [
             (engine_name(), true),
             (engine_name() + "64", false),
@@ -223,6 +247,14 @@ mod tests {
             };
             let (module, ()) = tokio::join!(modules.get(version_of(ECHO_MODULE)), scheduler);
             assert_eq!(module.is_some(), is_taken);
+
+            for (engine, stays) in [(engine_name(), is_taken), (engine_name() + "64", false)] {
+                modules.recheck_engine();
+                if let Ok(request) = requests.try_recv() {
+                    modules.receive_chunk(ModuleChunk { engine, ..request });
+                }
+                assert_eq!(modules.cache_entry(version_of(ECHO_MODULE)).initialized(), stays);
+            }
         }
     }
 }

@@ -217,7 +217,12 @@ impl Node {
                         to_event(from, packet)
                     }
                     StreamEvent::Lost(node) => peer_lost_event(node),
-                    StreamEvent::Up(_) => continue,
+                    StreamEvent::Up(node) => {
+                        if node == NodeId::Control {
+                            calls.modules.recheck_engine();
+                        }
+                        continue;
+                    }
                 };
                 if inbox.send(event).await.is_err() {
                     return;

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `module/<version>` | the module's size and last use; written first and deleted last, so no chunk is ever orphaned |
 //! | `chunk/<version>/<index>` | a part of the module with its variables, in Base64 |
+//! | `staged/<version>` | for a moment: a module that members [preload](crate::preload) before it becomes current |
 //! | `function/<name>` | the current version and the previous one; written last, so it always names a whole module |
 //!
 //! Several gateways may change these at once. So the records of modules and functions are written only if they still are as
@@ -17,12 +18,14 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tally_http::{Deployment, Registry, RegistryError, RegistryFuture};
-use tally_model::function::{Function, Version};
+use tally_model::function::{FUNCTION_PREFIX, Function, Version};
 use tally_model::{Instant, Precondition, Put, Versioned};
 use tally_ports::{Clock, MetadataStore};
 use tally_runtime::SystemClock;
 use tally_wasm::{embed_variables, salt_of, version_of};
 use tokio::sync::Mutex;
+
+use crate::preload::stage;
 
 /// The size of a chunk, which fits both a packet and a request to etcd. The last chunk of a module is shorter, and may
 /// be empty.
@@ -69,7 +72,7 @@ fn unchanged<T>(read: Option<&Record<T>>) -> Precondition {
     })
 }
 
-type CheckModule = fn(&[u8]) -> Result<(), RegistryError>;
+type CheckModule = fn(&[u8]) -> Result<bool, RegistryError>;
 
 /// One gateway's access to the functions.
 #[derive(Debug)]
@@ -80,7 +83,7 @@ pub(crate) struct StoredRegistry<M> {
     /// it.
     retention: Duration,
     max_bytes: usize,
-    /// Tells whether a module can run. It blocks.
+    /// Fails unless a module can run, and tells whether it has to be preloaded. It blocks.
     check: CheckModule,
     /// Lets this gateway make one change at a time, which bounds the memory for compiling modules.
     change_lock: Mutex<()>,
@@ -243,11 +246,17 @@ impl<M: MetadataStore> StoredRegistry<M> {
     }
 
     /// Makes `function`, whose module is stored, the current one of its name. Returns `None` if `current` is no longer that.
+    /// The old version serves until the members have compiled the new one.
     async fn make_current(
         &self,
         current: Option<Record<Function>>,
         mut function: Function,
     ) -> Result<Option<Function>, RegistryError> {
+        if function.preload {
+            stage(&*self.store, function.version, self.clock)
+                .await
+                .map_err(unavailable)?;
+        }
         let when = unchanged(current.as_ref());
         if let Some(mut replaced) = current.map(|current| current.value) {
             self.mark_used(&replaced).await?;
@@ -277,7 +286,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn list(&self) -> RegistryFuture<'_, Vec<Function>> {
         Box::pin(async move {
-            let stored = self.read_all::<Function>("function/").await?;
+            let stored = self.read_all::<Function>(FUNCTION_PREFIX).await?;
             Ok(stored.into_iter().map(|stored| stored.value).collect())
         })
     }
@@ -291,8 +300,9 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                 variables,
             } = deployment;
             let check = self.check;
-            let checked = tokio::task::spawn_blocking(move || check(&module).map(|()| module));
-            let module = checked.await.map_err(unavailable)??;
+            let checked =
+                tokio::task::spawn_blocking(move || check(&module).map(|preload| (module, preload)));
+            let (module, preload) = checked.await.map_err(unavailable)??;
 
             // A version is the digest of the module with its variables and a salt. Reuse the current salt, which is in
             // the first chunk, so that an unchanged deployment keeps its version.
@@ -315,6 +325,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                 deployed: self.clock.now(),
                 http,
                 variables: variables.iter().map(|(name, _)| name.to_owned()).collect(),
+                preload,
                 previous: None,
             };
 
@@ -406,7 +417,7 @@ const fn chunk_count(module_bytes: usize) -> usize {
 }
 
 fn function_key(name: &str) -> String {
-    format!("function/{name}")
+    format!("{FUNCTION_PREFIX}{name}")
 }
 
 fn module_key(version: Version) -> String {
@@ -449,7 +460,7 @@ mod tests {
             Arc::clone(&store),
             SystemClock::start(),
             Duration::from_hours(1),
-            |_| Ok(()),
+            |_| Ok(false),
         );
         registry.max_bytes = 2 * module(1).module.len();
 
@@ -480,7 +491,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
         let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
-            Ok(())
+            Ok(false)
         });
         let deploy = async |name: &str, value: &str| {
             let mut deployment = module(1);
@@ -507,7 +518,7 @@ mod tests {
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
         let [one, other] = [(); 2].map(|()| {
             StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
-                Ok(())
+                Ok(false)
             })
         });
 
@@ -530,7 +541,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
         let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, |_| {
-            Ok(())
+            Ok(false)
         });
         let version = registry.deploy("f", module(1)).await.unwrap().version;
 

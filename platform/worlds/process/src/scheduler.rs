@@ -12,11 +12,14 @@ use tally_runtime::{Inbox, inbox};
 use tally_wasm::engine_name;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::preload::{News, direct_members};
 use crate::registry::read_chunk;
 use crate::{RoleContext, World};
 
 /// How many requests for module chunks may be queued. Members repeat those that are dropped.
 const MAX_CHUNK_REQUESTS: usize = 256;
+/// How much news of members may wait for the preloading. If more is lost, a member compiles at a call, or a deployment waits longer.
+const MAX_NEWS: usize = 4_096;
 
 /// Hints from the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
@@ -56,11 +59,19 @@ pub fn start<W: World>(
         streams.clone(),
         sender.clone(),
     ));
+    let (news_sender, news) = mpsc::channel(MAX_NEWS);
+    context.spawn_until_shutdown(direct_members(
+        context.clone(),
+        news,
+        streams.clone(),
+        sender.clone(),
+    ));
     context.tasks.spawn(forward_stream_events(
         events,
         sender.clone(),
         lost,
         chunk_requests,
+        news_sender,
     ));
 
     let pending_triggers = PendingTriggers::default();
@@ -92,12 +103,13 @@ pub fn start<W: World>(
     context.drive(machine, commands, receiver, execute);
 }
 
-/// Turns stream events into events of the scheduler. Requests for modules go to `chunk_requests` instead.
+/// Turns stream events into events of the scheduler. What concerns modules goes to `chunk_requests` and `news` instead.
 async fn forward_stream_events(
     mut events: mpsc::Receiver<StreamEvent>,
     inbox: Inbox<Event>,
     mut lost: Box<dyn FnMut(NodeId) + Send>,
     chunk_requests: mpsc::Sender<(NodeId, ModuleChunk)>,
+    news: mpsc::Sender<News>,
 ) {
     while let Some(event) = events.recv().await {
         let event = match event {
@@ -112,14 +124,22 @@ async fn forward_stream_events(
                     let _full = chunk_requests.try_send((from, request));
                     continue;
                 }
+                Ok(Packet::Preload(version)) => {
+                    let _full = news.try_send(News::Loaded(from, version));
+                    continue;
+                }
                 Ok(packet) => Event::Packet { from, packet },
                 Err(error) => {
                     tracing::warn!(%from, %error, "a packet was refused");
                     continue;
                 }
             },
-            StreamEvent::Up(node) => Event::PeerUp(node),
+            StreamEvent::Up(node) => {
+                let _full = news.try_send(News::Up(node));
+                Event::PeerUp(node)
+            }
             StreamEvent::Lost(node) => {
+                let _full = news.try_send(News::Lost(node));
                 if node != NodeId::Control {
                     lost(node);
                 }

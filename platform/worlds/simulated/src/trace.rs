@@ -127,6 +127,7 @@ const fn packet_kind(packet: &tally_roles::packet::Packet) -> u64 {
         Packet::Module(_) => 8,
         Packet::Query(_) => 9,
         Packet::Status(_) => 10,
+        Packet::Preload(_) => 11,
     }
 }
 

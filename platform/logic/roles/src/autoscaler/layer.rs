@@ -33,6 +33,8 @@ pub(super) struct LayerScaler {
     layer: Layer,
     policies: PolicySet,
     rules: Rules,
+    /// Whether it wants one set even if its policy wants none.
+    pub(super) keeps_set: bool,
     /// When the outstanding depth query was sent.
     pending_poll_sent_at: Option<Instant>,
     /// When the latest depth query was sent.
@@ -79,6 +81,7 @@ impl LayerScaler {
             layer,
             policies,
             rules,
+            keeps_set: false,
             pending_poll_sent_at: None,
             last_poll_at: None,
             poll_requested: false,
@@ -334,8 +337,12 @@ impl LayerScaler {
             }
         }
 
-        let decision = decisions.active;
+        let mut decision = decisions.active;
         self.record_hold(now, &decision, out);
+        if self.keeps_set && decision.wanted == 0 {
+            decision.wanted = 1;
+            "a function takes long to compile".clone_into(&mut decision.why);
+        }
         if Some(decision.wanted) != self.wanted_sets {
             self.wanted_sets = Some(decision.wanted);
             self.why = decision.why;

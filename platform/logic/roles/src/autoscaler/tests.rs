@@ -320,3 +320,30 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
         [(at(200), 0.0), (at(201), 1.0), (at(72_202), 0.0)]
     );
 }
+
+#[test]
+fn the_layer_of_calls_has_an_idle_set_only_while_it_has_to_keep_one() {
+    let mut bench = Bench::new(Autoscaler::new(&config(1)), None);
+    let mut decide = |keeps_set, seconds: std::ops::Range<u64>| {
+        bench.autoscaler.handle(
+            at(seconds.start * 1_000),
+            Event::KeepCallSet(keeps_set),
+            &mut bench.out,
+        );
+        for second in seconds {
+            bench.deliver(
+                second * 1_000,
+                PortEvent::Depth(QueueName::Layer(Layer::Call), Ok(Depth::default())),
+            );
+        }
+        let decisions = bench.out.drain(..).filter_map(|command| match command {
+            Command::Observe(seen) if seen.step == Step::Decision && seen.operation == Some(Layer::Call) => {
+                seen.value
+            }
+            _ => None,
+        });
+        decisions.map(|sets| sets as u32).last()
+    };
+    assert_eq!(decide(true, 0..60), Some(1));
+    assert_eq!(decide(false, 60..120), Some(0));
+}

@@ -242,6 +242,7 @@ impl Machine for AgreeingReplica {
             | Packet::Done(_)
             | Packet::Led(_)
             | Packet::Module(_)
+            | Packet::Preload(_)
             | Packet::Query(_)
             | Packet::Status(_)
             | Packet::Suspect(_) => {}

@@ -1,7 +1,7 @@
 //! The events and commands of the scheduler.
 
 use tally_model::function::Version;
-use tally_model::{Depth, Layer, NodeId, Observation};
+use tally_model::{Depth, Layer, NodeId, Observation, SetId};
 
 use crate::packet::Packet;
 use crate::port::{PortCommand, PortEvent};
@@ -24,6 +24,13 @@ pub enum Event {
     PeerLost(NodeId),
     /// A member asked for a module that is no longer stored.
     ModuleGone(Version),
+    /// The modules that the members of a set are still compiling have changed.
+    Compiling {
+        /// The set.
+        set: SetId,
+        /// All such modules.
+        versions: Vec<Version>,
+    },
     /// A `TriggerParsing` call asks for an immediate poll of the queues; answered by [`Command::Triggered`].
     Trigger {
         /// Names the call.

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_consensus::{CertificateError, SignedResult, Verifier};
+use tally_model::function::Version;
 use tally_model::{Change, Instant, Layer, NodeId, PlatformConfig, Precondition, SetId, SetRecord, SetState};
 
 use super::flight::{Placement, TaskTracker};
@@ -40,6 +41,8 @@ struct Set {
     is_reported_drained: bool,
     /// The incarnation of the worker that was last blamed for a wrong answer, and when.
     blamed: Option<(u32, Instant)>,
+    /// The versions, as text, of the modules that its members are still compiling.
+    compiling: Vec<String>,
 }
 
 impl Set {
@@ -50,6 +53,12 @@ impl Set {
         } else {
             self.connected.len() > usize::from(config.max_faulty())
         }
+    }
+
+    /// Whether a task of `class` would wait here for a compiler.
+    fn is_compiling(&self, class: &TaskClass) -> bool {
+        // A function is `NAME@VERSION`.
+        matches!(class, TaskClass::Function(function) if self.compiling.iter().any(|version| function.ends_with(version)))
     }
 
     /// True while its worker is blamed for a wrong answer: it gets no tasks until it is replaced or the blame expires.
@@ -163,7 +172,8 @@ impl Sets {
     }
 
     /// The set with the fewest tasks in flight that has room for one more of `class`. One that has lost a replica
-    /// comes later: it may be changing its leader, and has no vote to spare. One that cannot order comes last.
+    /// comes later: it may be changing its leader, and has no vote to spare. One that cannot order comes last. One that is
+    /// still compiling the function gets none of its calls, unless all are.
     pub(super) fn least_loaded(
         &self,
         now: Instant,
@@ -172,7 +182,9 @@ impl Sets {
         class: &TaskClass,
         cost: Cost,
     ) -> Option<Placement> {
+        let are_all_compiling = || self.available(now, layer).all(|(set, _)| set.is_compiling(class));
         self.available(now, layer)
+            .filter(|(set, _)| !set.is_compiling(class) || are_all_compiling())
             .filter(|(set, route)| {
                 let load = tasks.load_of(set.record.id);
                 load.is_none_or(|load| load.has_room(&self.config, class, cost, *route))
@@ -191,6 +203,12 @@ impl Sets {
                 route,
                 cost,
             })
+    }
+
+    pub(super) fn set_compiling(&mut self, id: SetId, versions: &[Version]) {
+        if let Some(set) = self.by_id.get_mut(&id) {
+            set.compiling = versions.iter().map(ToString::to_string).collect();
+        }
     }
 
     /// Verifies the certificate of an answer; the error describes the defect.
@@ -302,6 +320,7 @@ impl Sets {
             has_answered: false,
             is_reported_drained: false,
             blamed: None,
+            compiling: Vec::new(),
         });
 
         let update = Update::between(&set.record, &record);

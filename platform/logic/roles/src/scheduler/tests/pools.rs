@@ -219,3 +219,28 @@ fn a_set_gets_many_calls_only_while_they_are_brief() {
     }
     assert_eq!(bench.scheduler.tasks.depth(layer).in_flight, 3);
 }
+
+#[test]
+fn a_set_that_compiles_a_function_gets_its_calls_only_if_all_do() {
+    let (mut bench, layer) = with_one_set(Pools::PerOperation);
+    let [old, new] = [1, 2].map(|number| bench.set(layer, number, SetState::Ready));
+    let compile = |bench: &mut Bench, set, bytes: &[u8]| {
+        let versions = bytes.iter().map(|byte| Version([*byte; 32])).collect();
+        bench.event(Event::Compiling { set, versions });
+    };
+    let sets =
+        |bench: &mut Bench| Vec::from_iter(bench.assigned().into_iter().filter_map(|(node, _)| node.set()));
+
+    compile(&mut bench, old, &[2]);
+    compile(&mut bench, new, &[2, 1]);
+    call(&mut bench, "f", 0..5);
+    assert_eq!(sets(&mut bench), [old; 3]);
+
+    compile(&mut bench, new, &[]);
+    assert_eq!(sets(&mut bench), [new; 2]);
+
+    compile(&mut bench, old, &[1]);
+    compile(&mut bench, new, &[1]);
+    call(&mut bench, "f", 5..6);
+    assert_eq!(sets(&mut bench), [new]);
+}
