@@ -223,6 +223,16 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
 }
 
 #[test]
+fn a_denied_setup_names_the_header_that_it_lacked() {
+    let load = "iterations = 1\nset.who = 'ann'\nheaders.x-user = '{{ who }}'\nsetup.request = 'POST /account'\nrequest = 'GET /account'";
+    let done = run(&Sandbox::new(), &shop(DENIALS[0], 9), load, UNHURRIED).expect(6);
+    says(
+        &done,
+        "without the load's header `x-user`, because `who` is not set yet",
+    );
+}
+
+#[test]
 fn a_user_that_stays_turned_away_never_passes() {
     let cases = DENIALS
         .into_iter()

@@ -182,3 +182,24 @@ fn only_the_logins_that_met_an_outage_show_its_end() {
         run(&Sandbox::new(), &status, load, "2s", CRASH).expect_of_run(exit);
     }
 }
+
+#[test]
+#[ignore = "long: run with --ignored"]
+fn denials_that_began_before_the_fault_are_put_down_to_the_credentials() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    // Without a step that is served, there would be no outage at all.
+    let load =
+        "rate = '10/s', steps = [{ request = 'POST /' }, { request = 'PUT /{{ id }}', effect = 'write' }]";
+    for (status, exit, remedy) in [
+        ("401", 1, "check the credentials"),
+        ("401 if is_restarted else 201", 3, "denies access after the fault"),
+    ] {
+        says(
+            &run(&Sandbox::new(), status, load, "2s", CRASH).expect_of_run(exit),
+            remedy,
+        );
+    }
+}

@@ -3,7 +3,7 @@
 //! [`Timeline`] finds and judges the outages. This checker turns the worst into a result, with evidence or a remedy.
 //! Only a proven [`Lapse`] can be a violation; the others give the result "cannot tell".
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tally_history::{
@@ -32,6 +32,7 @@ const SHORTEN_FAULT: &str = "if that fault takes a while to harm, end it sooner 
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
 const LOG_IN: &str = "find out why the service denies access after the fault; if the load sends credentials, they have to outlast it or come from a `login`";
+const CHECK_CREDENTIALS: &str = "the service denied access before any fault too, so check the credentials";
 const ADD_READS: &str = "add a load or a step that reads, to see whether reads recover by the deadline";
 const CHECK_SERVICE: &str = "find out why the service is down";
 const CHECK_PATH: &str =
@@ -72,6 +73,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         faults,
         last_failures: BTreeMap::new(),
         last_denials: BTreeMap::new(),
+        denied_from_start: BTreeSet::new(),
         last_rejections: BTreeMap::new(),
         has_unexcused_error: false,
     }))
@@ -91,6 +93,8 @@ struct Availability {
     last_failures: BTreeMap<u16, (TrialTime, u64)>,
     /// By load: the due time of the last request that got a 401 or 403.
     last_denials: BTreeMap<u16, TrialTime>,
+    /// The loads that were denied before the first fault, although no login had expired.
+    denied_from_start: BTreeSet<u16>,
     /// By load: when the last request was due that got another client error, such as a 404.
     last_rejections: BTreeMap<u16, TrialTime>,
     /// Whether a request failed otherwise than by a timeout, at a time that no fault excuses.
@@ -147,6 +151,7 @@ impl Availability {
             Some(Lapse::Unobserved) if has_overtime => ALLOW_REQUESTS_AFTER_LOAD,
             Some(Lapse::Unobserved) => LENGTHEN_MEASURE_PHASE,
             Some(Lapse::EndedByRestart) => DELAY_RESTART,
+            _ if is_denied && self.denied_from_start.contains(&load) => CHECK_CREDENTIALS,
             _ if is_denied => LOG_IN,
             _ if outage.sign == OutageSign::DeclinedWrites(load) => CHECK_REFUSALS,
             Some(Lapse::Proven) => CHECK_PATH,
@@ -178,6 +183,11 @@ impl Checker for Availability {
                     let last = self.last_failures.entry(op.load).or_default();
                     *last = (due, op.id).max(*last);
                 } else if done.is_denial() {
+                    let precedes =
+                        |fault: &FaultRecord| done.timing.done.is_some_and(|at| at < fault.planned);
+                    if !done.session_expired && self.faults.iter().all(precedes) {
+                        self.denied_from_start.insert(op.load);
+                    }
                     let last = self.last_denials.entry(op.load).or_default();
                     *last = due.max(*last);
                 } else if done.cause == Some(Cause::Status) {

@@ -11,6 +11,7 @@ use tally_history::Found;
 use tally_trial::TrialError;
 
 use super::pending::Pending;
+use super::subject::Subject;
 use super::{Pass, Reader, Round, Writes};
 use crate::scenario::read_back as scenario;
 use crate::transport::Pace;
@@ -49,6 +50,25 @@ impl Progress {
     fn is_turned_away(&self) -> bool {
         self.denials_in_a_row.get() >= MAX_DENIALS_IN_A_ROW
     }
+
+    fn count_denial(&self, is_denial: bool) {
+        // Responses that were under way when the round ended do not reopen it.
+        if !self.is_turned_away() {
+            self.denials_in_a_row
+                .update(|count| if is_denial { count + 1 } else { 0 });
+        }
+    }
+}
+
+/// Whether a read was denied, and a new login may cure that.
+fn is_curable_denial(subject: &Subject<'_>, exchange: &Exchange) -> bool {
+    let (Some(spec), Some(response)) = (subject.scenario, &exchange.response) else {
+        return false;
+    };
+    let status = subject.check.request.status(response);
+    subject.load.has_login()
+        && (status.is_unauthenticated() || status.is_forbidden())
+        && scenario::may_new_login_help(spec, subject.item.user)
 }
 
 impl Reader<'_> {
@@ -222,21 +242,7 @@ impl Reader<'_> {
                 progress.server_errors.set(0);
                 progress.is_timeout_extended.set(false);
             }
-            // Responses that were under way when the round ended do not reopen it.
-            if let Some(spec) = subject
-                .scenario
-                .filter(|_| subject.load.has_login() && !progress.is_turned_away())
-            {
-                let is_denial = found == Found::Unknown
-                    && scenario::may_new_login_help(spec, subject.item.user)
-                    && (exchange.response.as_ref()).is_some_and(|response| {
-                        let status = request.status(response);
-                        status.is_unauthenticated() || status.is_forbidden()
-                    });
-                progress
-                    .denials_in_a_row
-                    .update(|count| if is_denial { count + 1 } else { 0 });
-            }
+            progress.count_denial(found == Found::Unknown && is_curable_denial(&subject, exchange));
             has_timed_out.set(!pass.is_early && found == Found::Unknown && sent_at >= give_up_at);
 
             pending.was_read = true;

@@ -6,6 +6,7 @@ use tally_clients::{
     Control, Exchange, Hop, LoadError, Loop, Options, Response, RetryPolicy, Script, WebSocket,
 };
 use tally_core::Context;
+use tally_request::Name;
 use tally_trial::TrialError;
 
 use super::cursor::{Cursor, Latest, Pauses, Stop};
@@ -305,6 +306,10 @@ impl Script for Sequence<'_> {
             return self.advance(user, Some((step, &exchange)), exchange.sent.last_byte_ns + pause);
         }
 
+        let is_denied_setup = done.is_denial() && step < scenario.spec.login.start;
+        let remark = is_denied_setup
+            .then(|| omitted_header(self.steps, step))
+            .flatten();
         let why = done
             .reason
             .unwrap_or_else(|| "the response has nothing to capture".to_owned());
@@ -312,10 +317,28 @@ impl Script for Sequence<'_> {
             .transcript
             .map(|seen| format!(" ({} -> {})", seen.request, seen.response));
         state.failure = Some(format!(
-            "the step `{}.{}` failed: {why}{}",
+            "the step `{}.{}` failed: {why}{}{}",
             scenario.name,
             spec.name,
-            evidence.unwrap_or_default()
+            evidence.unwrap_or_default(),
+            remark.unwrap_or_default()
         ));
     }
+}
+
+/// Names a header of the load that `step` lacks, because one of its variables is set only later.
+fn omitted_header(steps: Steps<'_>, step: usize) -> Option<String> {
+    let scenario = steps.scenario;
+    let variables = scenario.spec.variables();
+    let sent = scenario.steps[step]
+        .sent_variables
+        .iter()
+        .map(|index| variables[*index].as_str());
+    scenario.spec.headers.iter().find_map(|(header, value)| {
+        let mut needed = value.names().filter_map(Name::as_variable);
+        let unset = needed.find(|name| !sent.clone().any(|sent| sent == *name))?;
+        Some(format!(
+            "; it was sent without the load's header `{header}`, because `{unset}` is not set yet"
+        ))
+    })
 }

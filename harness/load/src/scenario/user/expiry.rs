@@ -85,7 +85,7 @@ mod tests {
     #[test]
     fn a_lifetime_counts_only_if_its_unit_is_certain() {
         // 2027-01-15T08:00:00Z
-        let now = Duration::from_secs(1_800_000_000);
+        let now = Duration::from_hours(500_000);
         let stated = |body| stated_in_json(&body, now).map(|left| left.as_secs());
         for body in [
             json!({ "expires_in": 60, "refresh_expires_in": 5 }),
