@@ -9,15 +9,15 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use tally_base::Cause;
 use tally_config::Plan;
 use tally_core::{Context, Silent};
 
+use crate::error::AgentError;
 use crate::message::{Assignment, Data, Frame, Instruction, LaneReport, Status};
 use crate::outbox::Outbox;
 use crate::trial_start::{TrialStart, wall};
 
-/// The error message for when the harness has closed the pipe.
-const DISCONNECTED: &str = "the harness is gone";
 /// Capacity of the channel for instructions; the harness sends one at a time.
 const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
 
@@ -26,11 +26,11 @@ const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
 ///
 /// # Errors
 /// The error that stopped it; the harness gets the same text.
-pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> Result<(), String> {
+pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), Cause>) -> Result<(), Cause> {
     let instructions = spawn_instruction_reader();
     // Nothing is written before the first instruction, because the harness attaches to a pod's standard output only later.
     let Ok(first) = instructions.recv() else {
-        return Err(DISCONNECTED.into());
+        return Err(AgentError::Disconnected.into());
     };
     let outbox = Outbox::new(std::io::stdout());
     let harness = Harness {
@@ -41,14 +41,14 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
     };
     let result = match first {
         Instruction::Assign(assignment) => work(*assignment, &harness),
-        _ => Err("the first instruction is not an assignment".into()),
+        _ => Err(AgentError::NotAssigned.into()),
     };
     let Harness {
         instructions, outbox, ..
     } = harness;
     let instructions = instructions.into_inner().unwrap_or_else(PoisonError::into_inner);
     if let Err(error) = &result {
-        outbox.emit_status(Status::Error(error.clone()));
+        outbox.emit_status(Status::Error(error.to_string()));
     }
     outbox.close();
     // Waits until the harness has read everything: the output may pass through other processes, which drop it when this one
@@ -86,7 +86,7 @@ fn spawn_instruction_reader() -> Receiver<Instruction> {
 }
 
 /// See [`Harness::on_update`].
-type OnUpdate = Box<dyn Fn(serde_json::Value) -> Result<Option<Duration>, String> + Send + Sync>;
+type OnUpdate = Box<dyn Fn(serde_json::Value) -> Result<Option<Duration>, Cause> + Send + Sync>;
 
 /// The harness, as an agent sees it.
 pub struct Harness {
@@ -136,7 +136,7 @@ impl Harness {
     /// the update is valid, or `None` for no limit. If it fails, or an update expires, the agent counts as lost.
     pub fn on_update(
         &self,
-        apply: impl Fn(serde_json::Value) -> Result<Option<Duration>, String> + Send + Sync + 'static,
+        apply: impl Fn(serde_json::Value) -> Result<Option<Duration>, Cause> + Send + Sync + 'static,
     ) {
         self.on_update.get_or_init(|| Box::new(apply));
     }
@@ -148,7 +148,7 @@ impl Harness {
                 self.lease.get_or_init(|| lease);
             }
             Ok(None) => {}
-            Err(error) => self.outbox.emit_status(Status::Error(error)),
+            Err(error) => self.outbox.emit_status(Status::Error(error.to_string())),
         }
     }
 
@@ -156,19 +156,17 @@ impl Harness {
     ///
     /// # Errors
     /// If the harness is gone, or its instruction came too late.
-    pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, String> {
+    pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, AgentError> {
         self.outbox.emit_status(Status::Ready(plan.hash()));
         loop {
-            match self.next_instruction().ok_or(DISCONNECTED)? {
+            match self.next_instruction().ok_or(AgentError::Disconnected)? {
                 Instruction::Clock => self.outbox.emit_status(Status::Clock(wall())),
                 Instruction::Update(update) => self.apply_update(update),
                 Instruction::Start(at) => {
-                    return Ok(Some(
-                        TrialStart::at(at).ok_or("the start time had passed when it arrived")?,
-                    ));
+                    return Ok(Some(TrialStart::at(at).ok_or(AgentError::StartedLate)?));
                 }
                 Instruction::Stop | Instruction::Finish | Instruction::Dismiss => return Ok(None),
-                Instruction::Assign(_) => return Err("a second assignment".into()),
+                Instruction::Assign(_) => return Err(AgentError::AssignedTwice),
             }
         }
     }
@@ -182,7 +180,7 @@ impl Harness {
         &self,
         start: TrialStart,
         send: impl FnOnce(&dyn Context) -> Result<Vec<LaneReport>, E> + Send,
-    ) -> Result<(), String> {
+    ) -> Result<(), AgentError> {
         let stop = AtomicBool::new(false);
         let now = || start.elapsed();
         let is_cancelled = || stop.load(Ordering::Acquire);
@@ -207,7 +205,7 @@ impl Harness {
                 }
             }
             stop.store(true, Ordering::Release);
-            sending.join().map_err(|_| "a sending thread panicked".into())
+            sending.join().map_err(|_| AgentError::Panicked)
         })
     }
 

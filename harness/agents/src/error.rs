@@ -43,3 +43,31 @@ pub enum GroupError {
         min_offset_ms: f64,
     },
 }
+
+/// Why an agent cannot follow its harness.
+#[derive(Debug, thiserror::Error)]
+pub enum AgentError {
+    /// The harness has closed the pipe.
+    #[error("the harness is gone")]
+    Disconnected,
+    /// The harness began with another instruction.
+    #[error("the first instruction is not an assignment")]
+    NotAssigned,
+    /// The harness gave it two assignments.
+    #[error("a second assignment")]
+    AssignedTwice,
+    /// The assignment names a part of the plan that does not exist.
+    #[error("there is no agent {index} of {of}")]
+    NoSuchShare {
+        /// The agent's index.
+        index: u32,
+        /// The number of agents.
+        of: u32,
+    },
+    /// The instruction to start came too late.
+    #[error("the start time had passed when it arrived")]
+    StartedLate,
+    /// The load has a bug.
+    #[error("a sending thread panicked")]
+    Panicked,
+}

@@ -36,7 +36,7 @@ mod seal;
 mod trial_start;
 
 pub use agent::{Harness, serve};
-pub use error::GroupError;
+pub use error::{AgentError, GroupError};
 pub use group::AgentGroup;
 pub use hosts::{AgentHosts, attach};
 pub use message::{Assignment, Data, LaneReport};

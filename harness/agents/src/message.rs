@@ -7,6 +7,8 @@ use std::io::{self, Read};
 use serde::{Deserialize, Serialize};
 use tally_config::{Experiment, Share};
 
+use crate::error::AgentError;
+
 /// The size limit of a body, in bytes. It has room for a response with thousands of certificates.
 const BODY_MAX: usize = 64 << 20;
 /// The kind and the length of the body.
@@ -42,9 +44,9 @@ impl Assignment {
     ///
     /// # Errors
     /// If there is no such part.
-    pub fn share(&self) -> Result<Share, String> {
+    pub fn share(&self) -> Result<Share, AgentError> {
         let Self { index, of, .. } = *self;
-        Share::new(index, of).ok_or_else(|| format!("there is no agent {index} of {of}"))
+        Share::new(index, of).ok_or(AgentError::NoSuchShare { index, of })
     }
 }
 

@@ -29,7 +29,7 @@ pub enum Role {
 pub fn run(args: &Serve) -> Exit {
     tally_log::init("warn", tally_log::Format::Plain);
     let result = match args.role {
-        Role::Agent => tally_agents::serve(tally_load::work).map_err(Cause::from),
+        Role::Agent => tally_agents::serve(tally_load::work),
         Role::Driver => tally_load::serve_driver().map_err(Cause::from),
         Role::NodeAgent => tally_container_target::serve(),
         Role::Keeper => tally_programs::serve().map_err(Cause::from),

@@ -5,7 +5,7 @@ use tally_history::Gate;
 
 use crate::diagnose::Diagnostics;
 use crate::document::{Entry, Node, Value};
-use crate::gate::parse_gate;
+use crate::gate::{GateError, parse_gate};
 use crate::keys::{Field, Flat, FromValue, Kind, Table};
 use crate::overrides::leaves;
 use crate::{choices, keys};
@@ -61,12 +61,12 @@ keys! {
 impl FromValue for Gate {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?;
-        let report = |help| {
+        let report = |error: GateError| {
             let message = format!("`{}` is not a gate", text.escape_debug());
             diagnostics
                 .at(&field.node.place, "F0204", message)
                 .label("invalid")
-                .help(help);
+                .help(error.to_string());
         };
         parse_gate(text).map_err(report).ok()
     }

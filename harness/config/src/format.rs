@@ -16,6 +16,18 @@ use crate::keys::{Addition, Reader, Word};
 use crate::schedule::Payload;
 use crate::scheme::{Environment, Scheme};
 use crate::{ClosedLoad, ComposeReader, Experiment, Extension, Load, Metric, Service};
+use tally_base::Cause;
+
+/// Why a stored experiment is not one of this format.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The fault of this name is of a kind that this build lacks.
+    #[error("the fault `{0}` is of an unknown kind")]
+    UnknownFault(String),
+    /// The plug-in cannot read its part.
+    #[error(transparent)]
+    Plugin(Cause),
+}
 
 /// The experiment files that a build of Tally understands. The default has no kinds of fault and no plug-in, so every
 /// file needs a `[target]`.
@@ -117,16 +129,17 @@ impl Format {
     ///
     /// # Errors
     /// If they cannot be decoded.
-    pub fn restore(&self, experiment: &mut Experiment) -> Result<(), String> {
+    pub fn restore(&self, experiment: &mut Experiment) -> Result<(), RestoreError> {
         for fault in &mut experiment.faults {
             let kind = self
                 .faults
                 .iter()
                 .find_map(|family| (family.restore)(fault.kind.stored()));
-            fault.kind = kind.ok_or_else(|| format!("the fault `{}` is of an unknown kind", fault.name))?;
+            fault.kind = kind.ok_or_else(|| RestoreError::UnknownFault(fault.name.clone()))?;
         }
-        self.plugin
-            .map_or(Ok(()), |plugin| plugin.check_stored(experiment))
+        self.plugin.map_or(Ok(()), |plugin| {
+            plugin.check_stored(experiment).map_err(RestoreError::Plugin)
+        })
     }
 }
 
@@ -176,7 +189,7 @@ pub trait Plugin: Debug + Sync {
     ///
     /// # Errors
     /// If its fields cannot be decoded.
-    fn check_stored(&self, experiment: &Experiment) -> Result<(), String>;
+    fn check_stored(&self, experiment: &Experiment) -> Result<(), Cause>;
 
     /// Returns a generator for an open-loop load, which is called with the due time of each request in order.
     fn payloads(&self, experiment: &Experiment, load: &Load) -> Box<dyn FnMut(u64) -> Payload>;

@@ -23,25 +23,57 @@ const METRICS: [(&str, Function, Metric); 14] = [
     ("time_to_first_write", Function::Max, Metric::TimeToFirstWrite),
 ];
 
+/// Why a text is no gate. An `example` is a correct gate on the same metric.
+#[derive(Debug, thiserror::Error)]
+pub enum GateError {
+    /// It has no comparison, or several.
+    #[error("a gate is one comparison, such as `p99 > +10%` or `success_rate < -1%`")]
+    NoComparison,
+    /// No gate has a metric of this name.
+    #[error("unknown metric `{}`: {}", .0.escape_debug(), one_of(.0, METRICS.map(|(name, ..)| name)))]
+    UnknownMetric(String),
+    /// It has `<` for `>`, or the reverse.
+    #[error("this would fail on an improvement: write {example}")]
+    Reversed {
+        /// What to write.
+        example: String,
+    },
+    /// It names a load, but the metric of this name has none.
+    #[error("`{0}` is compared for all loads together")]
+    NotPerLoad(String),
+    /// The limit has no `+` or `-`.
+    #[error("the limit is a difference from the baseline, with its sign: write {example}")]
+    Unsigned {
+        /// What to write.
+        example: String,
+    },
+    /// The limit has a unit or a size that does not fit the metric.
+    #[error("`{}` is not a change of `{metric}`: write {example}", limit.escape_debug())]
+    BadLimit {
+        /// As it was written.
+        limit: String,
+        /// The metric's name.
+        metric: String,
+        /// What to write.
+        example: String,
+    },
+}
+
 /// Parses `[LOAD:] METRIC > +LIMIT`.
 ///
 /// # Errors
 /// What is wrong, with an example.
-pub fn parse_gate(text: &str) -> Result<Gate, String> {
+pub fn parse_gate(text: &str) -> Result<Gate, GateError> {
     let (load, condition) = match text.rsplit_once(':') {
         Some((load, condition)) => (Some(load.trim().to_owned()), condition),
         None => (None, text),
     };
     let [name, limit] = condition.split(['<', '>']).collect::<Vec<_>>()[..] else {
-        return Err("a gate is one comparison, such as `p99 > +10%` or `success_rate < -1%`".to_owned());
+        return Err(GateError::NoComparison);
     };
     let name = name.trim().trim_end_matches("(latency)");
     let Some((_, function, metric)) = METRICS.into_iter().find(|(known, ..)| *known == name) else {
-        return Err(format!(
-            "unknown metric `{}`: {}",
-            name.escape_debug(),
-            one_of(name, METRICS.map(|(name, ..)| name))
-        ));
+        return Err(GateError::UnknownMetric(name.to_owned()));
     };
 
     let fails_above = !matches!(metric, Metric::SuccessRate | Metric::Goodput);
@@ -51,11 +83,11 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
         format!("`{name} < -1%`")
     };
     if condition.contains('>') != fails_above {
-        return Err(format!("this would fail on an improvement: write {example}"));
+        return Err(GateError::Reversed { example });
     }
     let is_per_load = matches!(metric, Metric::Latency | Metric::SuccessRate | Metric::Goodput);
     if load.is_some() && !is_per_load {
-        return Err(format!("`{name}` is compared for all loads together"));
+        return Err(GateError::NotPerLoad(name.to_owned()));
     }
 
     let limit = limit.replace(' ', "");
@@ -63,9 +95,7 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
         Some(("+", magnitude)) => (1.0, magnitude),
         Some(("-", magnitude)) => (-1.0, magnitude),
         _ => {
-            return Err(format!(
-                "the limit is a difference from the baseline, with its sign: write {example}"
-            ));
+            return Err(GateError::Unsigned { example });
         }
     };
     // A percentage is relative to the baseline, except for `success_rate`, where it means percentage points. A time is
@@ -76,10 +106,11 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
         Some(Quantity::Time(seconds)) if fails_above => (seconds * 1e9, false),
         Some(Quantity::Number(rate)) if metric == Metric::Goodput => (rate, false),
         _ => {
-            return Err(format!(
-                "`{}` is not a change of `{name}`: write {example}",
-                limit.escape_debug()
-            ));
+            return Err(GateError::BadLimit {
+                limit,
+                metric: name.to_owned(),
+                example,
+            });
         }
     };
 
@@ -123,7 +154,10 @@ mod tests {
             ("a: answer_gap > +1s", "all loads"),
             ("", "one comparison"),
         ] {
-            assert!(parse_gate(text).unwrap_err().contains(reason), "{text}");
+            assert!(
+                parse_gate(text).unwrap_err().to_string().contains(reason),
+                "{text}"
+            );
         }
     }
 }

@@ -96,8 +96,8 @@ pub use fault::Fault;
 pub use fault_family::{FaultEntry, FaultFamily, FaultTable};
 pub use fault_target::{FaultTarget, SelectorKeys, overlap_by_name};
 pub use footprint::{Access, Footprint, Touch};
-pub use format::{Explanation, Format, Plugin};
-pub use gate::parse_gate;
+pub use format::{Explanation, Format, Plugin, RestoreError};
+pub use gate::{GateError, parse_gate};
 pub use iterations::Iterations;
 pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,

@@ -164,7 +164,7 @@ fn check_reach(endpoint: &Endpoint) -> Result<(), String> {
 ///
 /// # Errors
 /// The error that stopped it.
-pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
+pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), tally_base::Cause> {
     let share = assignment.share()?;
     let experiment = &assignment.experiment;
     let service = experiment.service().ok_or("no service is tested")?;
@@ -182,12 +182,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let scope = Scope {
         environment: details.environment,
         ports: details.ports,
-        schema: details
-            .schema
-            .as_deref()
-            .map(Schema::decode)
-            .transpose()
-            .map_err(|error| error.to_string())?,
+        schema: details.schema.as_deref().map(Schema::decode).transpose()?,
         timeout: service.connection.timeout,
         ..Scope::default()
     };
@@ -202,8 +197,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         &scope,
         &authority,
         &id_prefix(&assignment.tag, assignment.trial),
-    );
-    let loads = loads.map_err(|error| error.to_string())?;
+    )?;
     let numbers = Numbers::of(&plan, &loads);
 
     tally_clients::reserve_files(service.connection.max_connections as usize);
@@ -256,7 +250,8 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         // An agent shows no progress, so it does not read this counter.
         let started_requests = AtomicU64::new(0);
         sender.send(cx, &started_requests).inspect(|_| report_sealed())
-    })
+    })?;
+    Ok(())
 }
 
 #[cfg(test)]

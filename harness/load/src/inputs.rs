@@ -294,7 +294,7 @@ fn read_targets(service: &Service, path: &Path, authority: Option<&str>) -> Resu
         // vegeta looks from the working directory.
         let places = [folder.join(name), name.into()];
         let body_file = places.iter().find(|place| place.exists()).unwrap_or(&places[0]);
-        tally_tables::read_bytes(body_file, MAX_BODY).map_err(|problem| problem.to_string())
+        tally_tables::read_bytes(body_file, MAX_BODY).map_err(Into::into)
     };
 
     let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";

@@ -82,5 +82,5 @@ pub use response::{BodySource, HasUrl, Headers, ParsedBody, ResponseView};
 pub use schema::{Call, Files, Schema, SchemaError, SchemaLimit, SchemaSize};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};
-pub use targets::{Target, targets};
+pub use targets::{Target, TargetsError, targets};
 pub use template::{BoundTemplate, Template, Within};

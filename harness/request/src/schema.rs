@@ -53,8 +53,9 @@ impl Files {
     ///
     /// # Errors
     /// If it is not a valid descriptor.
-    pub fn add(&mut self, file: &str) -> Result<(), String> {
-        let invalid = |why: String| format!("a file of descriptors cannot be read: {why}");
+    pub fn add(&mut self, file: &str) -> Result<(), SchemaError> {
+        let invalid =
+            |why: String| SchemaError::Invalid(format!("a file of descriptors cannot be read: {why}"));
         let bytes = STANDARD
             .decode(file)
             .map_err(|error| invalid(error.to_string()))?;
@@ -110,7 +111,7 @@ impl Files {
     ///
     /// # Errors
     /// See [`Files::schema`].
-    pub fn reflected_schema(mut self) -> Result<Schema, String> {
+    pub fn reflected_schema(mut self) -> Result<Schema, SchemaError> {
         self.clone().schema().or_else(|first_error| {
             let names: Vec<String> = self.all.iter().map(|file| file.name().to_owned()).collect();
             for file in self.all.iter_mut().filter(|file| file.dependency.is_empty()) {
@@ -128,15 +129,15 @@ impl Files {
     ///
     /// # Errors
     /// If something is missing, or there twice.
-    pub fn schema(self) -> Result<Schema, String> {
+    pub fn schema(self) -> Result<Schema, SchemaError> {
         let pool = DescriptorPool::from_file_descriptor_set(FileDescriptorSet { file: self.all });
-        let pool = pool.map_err(|error| error.to_string())?;
+        let pool = pool.map_err(|error| SchemaError::Invalid(error.to_string()))?;
         // prost-reflect builds a pool with such a map, and panics when a message uses it.
         if let Some(entry) = pool.all_messages().find(is_malformed_map) {
-            return Err(format!(
+            return Err(SchemaError::Invalid(format!(
                 "the map entry `{}` needs a key that is a whole number, boolean or string as field 1, and one value as field 2",
                 entry.full_name()
-            ));
+            )));
         }
         Ok(Schema {
             pool,
@@ -200,10 +201,9 @@ impl Schema {
             all: editions::files(set).map_err(SchemaError::Invalid)?,
         };
         let lacks_import = files.missing().next().is_some();
-        files.schema().map_err(if lacks_import {
-            SchemaError::MissingImport
-        } else {
-            SchemaError::Invalid
+        files.schema().map_err(|error| match error {
+            SchemaError::Invalid(why) if lacks_import => SchemaError::MissingImport(why),
+            error => error,
         })
     }
 

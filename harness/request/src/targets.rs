@@ -18,7 +18,7 @@ const MAX_TARGETS: usize = 2_000_000;
 const MAX_BODIES_BYTES: usize = 256 << 20;
 
 /// Returns the content of a body file.
-type ReadBodyFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
+type ReadBodyFile<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, tally_base::Cause>;
 
 /// One request of a file, and the host it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,11 +31,40 @@ pub struct Target {
     pub request: Request,
 }
 
+/// Why a file has no list of requests. Lines count from 1.
+#[derive(Debug, thiserror::Error)]
+pub enum TargetsError {
+    /// It has only blank lines and comments.
+    #[error("there is no request in it")]
+    Empty,
+    /// It has too many requests.
+    #[error("it has more than {MAX_TARGETS} requests; use a part of them, since they are sent in rotation")]
+    TooMany,
+    /// A line is wrong, or names a file that cannot be read.
+    #[error("line {line}: {problem}")]
+    Line {
+        /// Its number.
+        line: usize,
+        /// What is wrong.
+        #[source]
+        problem: tally_base::Cause,
+    },
+}
+
+impl TargetsError {
+    fn in_line(line: usize, problem: impl Into<tally_base::Cause>) -> Self {
+        Self::Line {
+            line,
+            problem: problem.into(),
+        }
+    }
+}
+
 /// Parses a targets file in either format; `read` returns the content of a body file.
 ///
 /// # Errors
 /// The first invalid line, with what is wrong.
-pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
+pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, TargetsError> {
     let first = text.lines().find(|line| has_content(line));
     let is_json = first.is_some_and(|line| line.trim_start().starts_with(['{', '[']));
     let is_request = |line: &&str| {
@@ -43,9 +72,7 @@ pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String
     };
     let count = text.lines().filter(is_request).take(MAX_TARGETS + 1).count();
     if count > MAX_TARGETS {
-        return Err(format!(
-            "it has more than {MAX_TARGETS} requests; use a part of them, since they are sent in rotation"
-        ));
+        return Err(TargetsError::TooMany);
     }
     let mut targets = if is_json {
         parse_json_lines(text, count)
@@ -53,7 +80,7 @@ pub fn targets(text: &str, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String
         parse_blocks(text, count, read)
     }?;
     if targets.is_empty() {
-        return Err("there is no request in it".to_owned());
+        return Err(TargetsError::Empty);
     }
     targets.iter_mut().for_each(move_login_to_header);
     Ok(targets)
@@ -83,7 +110,7 @@ fn has_content(line: &str) -> bool {
     !line.trim().is_empty() && !line.trim_start().starts_with('#')
 }
 
-fn parse_blocks(text: &str, count: usize, read: ReadBodyFile<'_>) -> Result<Vec<Target>, String> {
+fn parse_blocks(text: &str, count: usize, read: ReadBodyFile<'_>) -> Result<Vec<Target>, TargetsError> {
     let mut targets: Vec<Target> = Vec::with_capacity(count);
     let mut bodies: HashMap<&str, Body> = HashMap::new();
     let mut bodies_bytes = 0;
@@ -91,7 +118,7 @@ fn parse_blocks(text: &str, count: usize, read: ReadBodyFile<'_>) -> Result<Vec<
     let mut in_block = false;
     for (index, line) in text.lines().enumerate() {
         let (line_number, line) = (index + 1, line.trim());
-        let error_in_line = |what: &str| Err(format!("line {line_number}: {what}"));
+        let error_in_line = |what: &str| Err(TargetsError::in_line(line_number, what));
         if line.is_empty() {
             in_block = false;
         } else if line.starts_with('#') {
@@ -102,7 +129,7 @@ fn parse_blocks(text: &str, count: usize, read: ReadBodyFile<'_>) -> Result<Vec<
         {
             let file = file.trim();
             if !bodies.contains_key(file) {
-                let bytes = read(file).map_err(|why| format!("line {line_number}: {why}"))?;
+                let bytes = read(file).map_err(|why| TargetsError::in_line(line_number, why))?;
                 bodies.insert(file, Body::new(bytes));
             }
             bodies_bytes += bodies[file].size();
@@ -188,11 +215,11 @@ fn target(line: usize, method: &str, url: &str) -> Option<Target> {
     })
 }
 
-fn parse_json_lines(text: &str, count: usize) -> Result<Vec<Target>, String> {
+fn parse_json_lines(text: &str, count: usize) -> Result<Vec<Target>, TargetsError> {
     let lines = text.lines().zip(1..).filter(|(line, _)| has_content(line));
     let mut targets = Vec::with_capacity(count);
     for (line, number) in lines {
-        targets.push(parse_json_target(line, number).map_err(|why| format!("line {number}: {why}"))?);
+        targets.push(parse_json_target(line, number).map_err(|why| TargetsError::in_line(number, why))?);
     }
     Ok(targets)
 }
@@ -269,7 +296,7 @@ mod tests {
         let read = |file: &str| {
             (file == "body.txt")
                 .then(|| b"{{ id }}".to_vec())
-                .ok_or("no such file".to_owned())
+                .ok_or_else(|| "no such file".into())
         };
         let all = targets(http, &read).unwrap();
         let lines: Vec<String> = all
@@ -308,7 +335,7 @@ mod tests {
     /// An invalid request is reported with its line.
     #[test]
     fn a_line_that_is_none_is_named() {
-        let read = |_: &str| Err("`x` is not there".to_owned());
+        let read = |_: &str| Err("`x` is not there".into());
         for (text, line) in [
             ("GET", 1),
             ("GET /a\n@x", 2),
@@ -322,7 +349,7 @@ mod tests {
             (r#"{"url":"/a","header":["A: 1"]}"#, 1),
             ("", 0),
         ] {
-            let why = targets(text, &read).unwrap_err();
+            let why = targets(text, &read).unwrap_err().to_string();
             assert!(
                 line == 0 || why.starts_with(&format!("line {line}: ")),
                 "{text}: {why}"
@@ -337,7 +364,7 @@ mod tests {
         let address = |target: &Target| target.request.body.as_ref().unwrap().text().as_ptr();
         assert_eq!(address(&all[0]), address(&all[255]));
 
-        let refusal = |block: &str, count| targets(&block.repeat(count), &read).unwrap_err();
+        let refusal = |block: &str, count| targets(&block.repeat(count), &read).unwrap_err().to_string();
         assert!(refusal("PUT /\n@body\n", 257).contains("line 514: the bodies together"));
         assert!(refusal("GET /\n", MAX_TARGETS + 1).contains("more than 2000000 requests"));
     }

@@ -1,7 +1,7 @@
 //! A program that reads one line per request on its standard input and writes one line per response, such as the user's
 //! scaling policy.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
@@ -12,6 +12,46 @@ use std::time::{Duration, Instant};
 const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(10);
 /// The longest line that is read from it.
 const MAX_LINE_BYTES: u64 = 4096;
+
+/// Why a command line names no program.
+#[derive(Debug, thiserror::Error)]
+pub enum ScriptError {
+    /// The file is missing, or out of reach.
+    #[error("{}: {source}", file.display())]
+    Unreadable {
+        /// Where it was sought.
+        file: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The file is a directory, or has no permission to run.
+    #[error("{file} is not a program: chmod +x {file}", file = .0.display())]
+    NotExecutable(PathBuf),
+}
+
+/// Why a coprocess gives no response.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum CoprocessError {
+    /// The program cannot be run.
+    #[error("{} does not start: {source}", file.display())]
+    NotStarted {
+        /// The program.
+        file: PathBuf,
+        /// The cause.
+        source: Arc<io::Error>,
+    },
+    /// It has ended, or closed its streams.
+    #[error("the program ended with {exit}{}", last_output.as_ref().map_or_default(|line| format!("; its last output: {line}")))]
+    Ended {
+        /// Its exit status, in words.
+        exit: String,
+        /// The last line of its standard error.
+        last_output: Option<String>,
+    },
+    /// It may still answer.
+    #[error("the program has not answered for {} s", UNRESPONSIVE_AFTER.as_secs())]
+    Unresponsive,
+}
 
 /// A program with its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,15 +65,18 @@ impl Script {
     ///
     /// # Errors
     /// There is no such file, or it is not executable.
-    pub fn find(text: &str, folder: &Path) -> Result<Self, String> {
+    pub fn find(text: &str, folder: &Path) -> Result<Self, ScriptError> {
         use std::os::unix::fs::PermissionsExt as _;
         let mut words = text.split_whitespace();
         let name = words.next().unwrap_or_default();
         let file = folder.join(name);
-        let metadata = std::fs::metadata(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+        let metadata = std::fs::metadata(&file).map_err(|source| ScriptError::Unreadable {
+            file: file.clone(),
+            source,
+        })?;
         let is_executable = metadata.permissions().mode() & 0o111 != 0;
         if !metadata.is_file() || !is_executable {
-            return Err(format!("{0} is not a program: chmod +x {0}", file.display()));
+            return Err(ScriptError::NotExecutable(file));
         }
         Ok(Self {
             file: std::path::absolute(&file).unwrap_or(file),
@@ -74,7 +117,7 @@ enum State {
     NotStarted,
     Running(Running),
     /// Why the program ended. It is not restarted, because its learned state is lost.
-    Exited(String),
+    Exited(CoprocessError),
 }
 
 #[derive(Debug)]
@@ -96,18 +139,22 @@ impl Drop for Running {
 }
 
 impl Running {
-    fn start(program: &Script) -> Result<Self, String> {
+    fn start(program: &Script) -> Result<Self, CoprocessError> {
+        let not_started = |source| CoprocessError::NotStarted {
+            file: program.file.clone(),
+            source: Arc::new(source),
+        };
         let mut child = Command::new(&program.file)
             .args(&program.arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .map_err(|error| format!("{} does not start: {error}", program.file.display()))?;
+            .map_err(not_started)?;
         let (Some(requests), Some(responses), Some(errors)) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
-            return Err("it has no standard streams".to_owned());
+            return Err(not_started(io::Error::other("it has no standard streams")));
         };
         // One response is taken at a time; a program that writes more blocks.
         let (sender, receiver) = sync_channel(1);
@@ -134,7 +181,7 @@ impl Running {
         })
     }
 
-    fn ask(&mut self, request: &str, timeout: Duration) -> Result<Option<String>, String> {
+    fn ask(&mut self, request: &str, timeout: Duration) -> Result<Option<String>, CoprocessError> {
         // While an earlier request is pending, nothing is sent, and its response is polled without waiting.
         let timeout = if self.pending_since.is_none() {
             if self
@@ -164,7 +211,7 @@ impl Running {
             .is_some_and(|pending_since| pending_since.elapsed() >= UNRESPONSIVE_AFTER)
     }
 
-    fn kill_and_describe_exit(&mut self) -> String {
+    fn kill_and_describe_exit(&mut self) -> CoprocessError {
         // Its streams are closed, so it has ended or can no longer answer.
         let _gone = self.child.kill();
         let exit = self
@@ -176,17 +223,15 @@ impl Running {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let output = if last.is_empty() {
-            String::new()
-        } else {
-            format!("; its last output: {last}")
-        };
-        format!("the program ended with {exit}{output}")
+        CoprocessError::Ended {
+            exit,
+            last_output: Some(last).filter(|line| !line.is_empty()),
+        }
     }
 }
 
 /// Lines of bounded length; invalid UTF-8 is replaced.
-fn lines(stream: impl std::io::Read) -> impl Iterator<Item = String> {
+fn lines(stream: impl io::Read) -> impl Iterator<Item = String> {
     let mut stream = BufReader::new(stream);
     std::iter::from_fn(move || {
         let mut line = Vec::new();
@@ -204,7 +249,7 @@ impl Coprocess {
     ///
     /// # Errors
     /// Why there will be no response: the program has exited, or is unresponsive.
-    pub fn ask(&mut self, request: &str) -> Result<Option<String>, String> {
+    pub fn ask(&mut self, request: &str) -> Result<Option<String>, CoprocessError> {
         if matches!(self.state, State::NotStarted) {
             self.state = match Running::start(&self.script) {
                 Ok(running) => State::Running(running),
@@ -217,10 +262,7 @@ impl Coprocess {
             State::NotStarted => return Ok(None),
         };
         match running.ask(request, self.timeout) {
-            Ok(None) if running.is_unresponsive() => Err(format!(
-                "the program has not answered for {} s",
-                UNRESPONSIVE_AFTER.as_secs()
-            )),
+            Ok(None) if running.is_unresponsive() => Err(CoprocessError::Unresponsive),
             Err(reason) => {
                 self.state = State::Exited(reason.clone());
                 Err(reason)
@@ -248,10 +290,10 @@ mod tests {
         let script =
             "#!/bin/sh\nread a; echo \"$1 $a\"; read b; echo \"$b\"; read c; echo 'no idea' >&2; exit 3\n";
         let mut child = program(folder.path(), script);
-        assert_eq!(child.ask("one"), Ok(Some("7 one".to_owned())));
-        assert_eq!(child.ask("two"), Ok(Some("two".to_owned())));
+        assert_eq!(child.ask("one").unwrap().unwrap(), "7 one");
+        assert_eq!(child.ask("two").unwrap().unwrap(), "two");
         for _ in 0..2 {
-            let end = child.ask("three").unwrap_err();
+            let end = child.ask("three").unwrap_err().to_string();
             assert!(end.contains("exit status: 3"), "{end}");
         }
     }
@@ -264,11 +306,13 @@ mod tests {
         assert!(
             Script::find("./plain.py", folder.path())
                 .unwrap_err()
+                .to_string()
                 .contains("chmod +x")
         );
         assert!(
             Script::find("./gone.py", folder.path())
                 .unwrap_err()
+                .to_string()
                 .contains("gone.py")
         );
     }

@@ -25,7 +25,7 @@ mod script;
 mod sockets;
 mod tree;
 
-pub use coprocess::{Coprocess, Script};
+pub use coprocess::{Coprocess, CoprocessError, Script, ScriptError};
 pub use poll::{Poller, poll_until};
 pub use process::{Process, Thread, describe_exit, has_name, own_resident_bytes, signal};
 pub use rustix::process::Signal;

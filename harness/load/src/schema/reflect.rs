@@ -64,6 +64,12 @@ enum QueryError {
     Other(String),
 }
 
+impl From<tally_request::SchemaError> for QueryError {
+    fn from(error: tally_request::SchemaError) -> Self {
+        Self::Other(error.to_string())
+    }
+}
+
 impl From<String> for QueryError {
     fn from(why: String) -> Self {
         Self::Other(why)

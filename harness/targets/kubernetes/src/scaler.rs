@@ -30,7 +30,7 @@ pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<S
     let found = line.map(|line| Script::find(line, &service.folder)).transpose();
     found.map_err(|what| {
         TrialError::input(
-            what,
+            what.to_string(),
             "`scaler` is a program beside the experiment, such as ./mine.py",
         )
     })
@@ -134,7 +134,7 @@ impl Scaler {
                 // The program has not answered yet.
                 Ok(None) => continue,
                 Ok(Some(line)) => parse_pod_count(&line),
-                Err(error) => Err(error),
+                Err(error) => Err(error.to_string()),
             };
             let pods = match decision {
                 Ok(pods) => pods.clamp(min, max),

@@ -11,7 +11,7 @@ use tally_wire::services::{CreatePodRequest, ListRequest, NameRequest, PodList};
 use tonic::transport::{Channel, Endpoint};
 
 use crate::Error;
-use crate::convert::{pod_from_wire, service_from_wire, service_to_wire};
+use crate::convert::{BadPod, pod_from_wire, service_from_wire, service_to_wire};
 
 /// Timeout of every call except the watch.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,20 +48,23 @@ impl ClusterClient {
 type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
 
 /// Converts the reply to `call` from the wire's type.
-fn decode_reply<W, T>(
+fn decode_reply<W, T, E: ToString>(
     call: &'static str,
     reply: Reply<W>,
-    convert: impl FnOnce(W) -> Result<T, String>,
+    convert: impl FnOnce(W) -> Result<T, E>,
 ) -> Result<T, Error> {
     let message = reply.map_err(Error::call(call))?.into_inner();
-    convert(message).map_err(|what| Error::Answer { call, what })
+    convert(message).map_err(|what| Error::Answer {
+        call,
+        what: what.to_string(),
+    })
 }
 
 /// Like [`decode_reply`]; none if the object does not exist.
-fn decode_optional_reply<W, T>(
+fn decode_optional_reply<W, T, E: ToString>(
     call: &'static str,
     reply: Reply<W>,
-    convert: impl FnOnce(W) -> Result<T, String>,
+    convert: impl FnOnce(W) -> Result<T, E>,
 ) -> Result<Option<T>, Error> {
     match reply {
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
@@ -69,7 +72,7 @@ fn decode_optional_reply<W, T>(
     }
 }
 
-fn pods_from_wire(list: PodList) -> Result<Vec<Pod>, String> {
+fn pods_from_wire(list: PodList) -> Result<Vec<Pod>, BadPod> {
     list.pods.into_iter().map(pod_from_wire).collect()
 }
 
@@ -148,7 +151,10 @@ impl Source<PodEvent> for PodStream {
                     Ok(pods) => Some(pods.into_iter().map(|pod| PodEvent { pod }).collect()),
                     Err(what) => {
                         let call = "WatchPods";
-                        let error = Error::Answer { call, what };
+                        let error = Error::Answer {
+                            call,
+                            what: what.to_string(),
+                        };
                         tracing::warn!(%error, "the pod watch ends");
                         None
                     }

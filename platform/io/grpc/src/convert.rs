@@ -24,20 +24,31 @@ pub fn pod_to_wire(pod: &Pod, ended: String) -> wire::Pod {
     }
 }
 
+/// A pod of the gRPC API that this build cannot read.
+#[derive(Debug, thiserror::Error)]
+pub enum BadPod {
+    /// Its phase has this unknown name.
+    #[error("a pod with phase `{0}`")]
+    Phase(String),
+    /// Its node is no id.
+    #[error("a pod with node `{0}`: {1}")]
+    Node(String, #[source] tally_model::ParseIdError),
+}
+
 /// A pod from the wire.
 ///
 /// # Errors
 /// Names the invalid field.
-pub fn pod_from_wire(pod: wire::Pod) -> Result<Pod, String> {
+pub fn pod_from_wire(pod: wire::Pod) -> Result<Pod, BadPod> {
     let phase = [PodPhase::Starting, PodPhase::Running, PodPhase::Gone]
         .into_iter()
         .find(|phase| phase_name(*phase) == pod.phase)
-        .ok_or_else(|| format!("a pod with phase `{}`", pod.phase))?;
+        .ok_or_else(|| BadPod::Phase(pod.phase.clone()))?;
     Ok(Pod {
         node: pod
             .node
             .parse()
-            .map_err(|error| format!("a pod with node `{}`: {error}", pod.node))?,
+            .map_err(|error| BadPod::Node(pod.node.clone(), error))?,
         name: pod.name,
         incarnation: pod.incarnation,
         phase,

@@ -39,7 +39,7 @@ mod transport;
 
 pub use cluster_client::ClusterClient;
 pub use cluster_server::{ClusterServer, PodSource};
-pub use convert::{pod_from_wire, pod_to_wire};
+pub use convert::{BadPod, pod_from_wire, pod_to_wire};
 pub use error::Error;
 pub use health::health;
 pub use incoming::incoming;

@@ -87,7 +87,9 @@ fn variables_from_headers(headers: &HeaderMap) -> Result<Variables, ApiError> {
                 "`Tally-Variable` is NAME=VALUE, as percent-encoded UTF-8",
             ));
         };
-        variables.set(name, value).map_err(ApiError::bad_request)?;
+        variables
+            .set(name, value)
+            .map_err(|error| ApiError::bad_request(error.to_string()))?;
     }
     Ok(variables)
 }

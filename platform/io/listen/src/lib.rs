@@ -18,5 +18,5 @@ mod timeouts;
 pub use exposition::exposition;
 pub use hyper::body::Incoming;
 pub use runtime::server_runtime;
-pub use secure::{Certificate, Page, Pages, serve_pages};
+pub use secure::{Certificate, CertificateError, Page, Pages, serve_pages};
 pub use serve::{ClientAddress, Connections, Listen, serve};

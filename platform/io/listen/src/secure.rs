@@ -25,6 +25,17 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the head of a request may take.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Why there is no certificate.
+#[derive(Debug, thiserror::Error)]
+pub enum CertificateError {
+    /// A name is invalid, or no key can be made.
+    #[error(transparent)]
+    Generation(#[from] rcgen::Error),
+    /// TLS cannot use it.
+    #[error(transparent)]
+    Tls(#[from] tokio_rustls::rustls::Error),
+}
+
 /// A page: its status and its JSON.
 pub type Page = (u16, String);
 /// Makes the page for a path and its query (without `?`).
@@ -45,16 +56,14 @@ impl Certificate {
     ///
     /// # Errors
     /// If a name is invalid.
-    pub fn generate(names: &[&str]) -> Result<Self, String> {
+    pub fn generate(names: &[&str]) -> Result<Self, CertificateError> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let generated = rcgen::generate_simple_self_signed(names).map_err(|error| error.to_string())?;
+        let generated = rcgen::generate_simple_self_signed(names)?;
         let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der());
         let mut config = ServerConfig::builder_with_provider(provider())
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
+            .with_safe_default_protocol_versions()?
             .with_no_client_auth()
-            .with_single_cert(vec![generated.cert.der().clone()], key.into())
-            .map_err(|error| error.to_string())?;
+            .with_single_cert(vec![generated.cert.der().clone()], key.into())?;
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(Self(TlsAcceptor::from(Arc::new(config))))
     }

@@ -51,6 +51,23 @@ pub const fn is_name_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')
 }
 
+/// The rule that a variable breaks. No message repeats a value or an invalid name, which may be a misplaced value.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum VariableError {
+    /// The name is not one for a shell.
+    #[error("a variable's name has only letters, digits and `_`, and starts with no digit")]
+    BadName,
+    /// The value of the variable of this name would end early.
+    #[error("the variable `{0}` contains a NUL")]
+    Nul(String),
+    /// The variable of this name is already set.
+    #[error("the variable `{0}` is given twice")]
+    Twice(String),
+    /// With it, the variables would exceed a limit.
+    #[error("a function has at most {MAX_VARIABLES} variables, of {} KiB in all", MAX_VARIABLE_BYTES >> 10)]
+    TooMany,
+}
+
 /// The environment variables of a function. Their values are secret, so `Debug` shows only the names.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Variables(BTreeMap<String, String>);
@@ -59,32 +76,27 @@ impl Variables {
     /// Sets a variable.
     ///
     /// # Errors
-    /// The rule that it breaks. The message repeats neither the value nor an invalid name, which may be a misplaced value.
-    pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+    /// If it breaks a rule.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), VariableError> {
         let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
             && name
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         if !is_valid {
-            return Err(
-                "a variable's name has only letters, digits and `_`, and starts with no digit".to_owned(),
-            );
+            return Err(VariableError::BadName);
         }
         if value.contains('\0') {
-            return Err(format!("the variable `{name}` contains a NUL"));
+            return Err(VariableError::Nul(name.to_owned()));
         }
         if self.0.contains_key(name) {
-            return Err(format!("the variable `{name}` is given twice"));
+            return Err(VariableError::Twice(name.to_owned()));
         }
 
         let with_new = self.iter().chain([(name, value)]);
         // The two extra bytes are the `=` and the NUL.
         let bytes: usize = with_new.map(|(name, value)| name.len() + value.len() + 2).sum();
         if self.0.len() == MAX_VARIABLES || bytes > MAX_VARIABLE_BYTES {
-            return Err(format!(
-                "a function has at most {MAX_VARIABLES} variables, of {} KiB in all",
-                MAX_VARIABLE_BYTES >> 10
-            ));
+            return Err(VariableError::TooMany);
         }
         self.0.insert(name.to_owned(), value.to_owned());
         Ok(())

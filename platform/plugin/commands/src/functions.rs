@@ -96,14 +96,14 @@ fn with_progress<T: Send>(output: &Output, text: &str, work: impl FnOnce() -> T 
 fn read_variables(arguments: &[String]) -> Result<Variables, String> {
     let mut variables = Variables::default();
     for (number, argument) in (1..).zip(arguments) {
-        let result = match argument.split_once('=') {
-            Some((name, value)) => variables.set(name, value),
-            None => match std::env::var(argument) {
-                Ok(value) => variables.set(argument, &value),
-                Err(_) => Err("it has no `=VALUE`, and no variable of that name is set here".to_owned()),
-            },
+        let refusal = |problem: &dyn std::fmt::Display| format!("--env number {number}: {problem}");
+        let (name, value) = match argument.split_once('=') {
+            Some((name, value)) => (name, Ok(value.to_owned())),
+            None => (argument.as_str(), std::env::var(argument)),
         };
-        result.map_err(|problem| format!("--env number {number}: {problem}"))?;
+        let value =
+            value.map_err(|_| refusal(&"it has no `=VALUE`, and no variable of that name is set here"))?;
+        variables.set(name, &value).map_err(|problem| refusal(&problem))?;
     }
     Ok(variables)
 }

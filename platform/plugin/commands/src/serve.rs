@@ -1,5 +1,6 @@
 //! `tally serve ROLE`: one process of the platform.
 
+use tally_base::Cause;
 use tally_commands::serve;
 use tally_local::{serve_compiler, serve_control_plane, serve_node, serve_supervisor};
 use tally_sqs_server::ServerConfig;
@@ -11,8 +12,8 @@ use tally_output::Exit;
 pub(crate) fn run(args: &Serve) -> Exit {
     tally_log::init("warn", tally_log::Format::Plain);
     let result = match args.role {
-        Role::Supervisor => serve_supervisor().map_err(|error| error.to_string()),
-        Role::ControlPlane => serve_control_plane().map_err(|error| error.to_string()),
+        Role::Supervisor => serve_supervisor().map_err(Cause::from),
+        Role::ControlPlane => serve_control_plane().map_err(Cause::from),
         Role::Agent => tally_agents::serve(|assignment, harness| match assignment.experiment.service() {
             Some(_) => tally_load::work(assignment, harness),
             None => tally_platform_target::agents::work(assignment, harness),
@@ -32,13 +33,13 @@ pub(crate) fn run(args: &Serve) -> Exit {
                 role: serve::Role::Keeper,
             });
         }
-        Role::Compiler => serve_compiler().map_err(|error| error.to_string()),
-        Role::Interpreters => tally_wasm::compile_interpreters().map_err(|error| error.to_string()),
-        Role::Queue => serve_queue(&args.queue).map_err(|error| error.to_string()),
+        Role::Compiler => serve_compiler().map_err(Cause::from),
+        Role::Interpreters => tally_wasm::compile_interpreters().map_err(Cause::from),
+        Role::Queue => serve_queue(&args.queue).map_err(Cause::from),
         // A pod gets its settings from environment variables, a child process of the supervisor from a line on standard
         // input.
         Role::Worker | Role::Replica if std::env::var_os("TALLY_CLUSTER").is_none() => {
-            serve_node().map_err(|error| error.to_string())
+            serve_node().map_err(Cause::from)
         }
         Role::Worker
         | Role::Replica
@@ -47,7 +48,7 @@ pub(crate) fn run(args: &Serve) -> Exit {
         | Role::Fleet
         | Role::Admin
         | Role::Autoscaler
-        | Role::Metrics => serve_pod(args.role).map_err(|error| error.to_string()),
+        | Role::Metrics => serve_pod(args.role).map_err(Cause::from),
     };
 
     match result {

@@ -150,7 +150,7 @@ impl Plugin for Platform {
         }
     }
 
-    fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
+    fn check_stored(&self, experiment: &Experiment) -> Result<(), tally_base::Cause> {
         experiment.extension().get::<Settings>()?;
         // A load on a service sends no expressions.
         if experiment.service().is_some() {

@@ -45,7 +45,13 @@ fn a_service_does_not_depend_on_the_plugin() {
     for (writer, reader) in [(formats[0], formats[1]), (formats[1], formats[0])] {
         let experiment = parse(SERVICE, writer).unwrap();
         let mut stored: Experiment = serde_json::from_value(json!(experiment)).unwrap();
-        assert_eq!((reader.restore(&mut stored), &stored), (Ok(()), &experiment));
+        assert_eq!(
+            (
+                reader.restore(&mut stored).map_err(|error| error.to_string()),
+                &stored
+            ),
+            (Ok(()), &experiment)
+        );
     }
 }
 
@@ -54,7 +60,7 @@ fn a_service_does_not_depend_on_the_plugin() {
 fn damaged_settings_are_reported() {
     let experiment = parse(format().templates()[1].1, format()).unwrap();
     let check = |stored: Value| format().restore(&mut serde_json::from_value(stored).unwrap());
-    assert_eq!(check(json!(experiment)), Ok(()));
+    check(json!(experiment)).unwrap();
     for path in ["/platform/protocol", "/loads/0/shape"] {
         let mut stored = json!(experiment);
         *stored.pointer_mut(path).unwrap() = json!("nonsense");

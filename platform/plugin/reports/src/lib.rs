@@ -50,7 +50,7 @@ pub use policies::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
 pub use reaction::{Part, Reached, Reaction};
-pub use recovery::Recovery;
+pub use recovery::{Recovery, UnreadableRun};
 pub use sections::Platform;
 pub use settings::scaler_name;
 pub use simulation_error::{Prediction, SimulationError};

@@ -17,6 +17,14 @@ pub(crate) use repair::downtimes;
 pub(crate) use trial::is_wrong;
 use trial::{Trial, WindowResult};
 
+/// The files of a compared run lack what a recovery is computed from.
+#[derive(Debug, thiserror::Error)]
+#[error("{run}: {source}")]
+pub struct UnreadableRun {
+    run: String,
+    source: Box<dyn std::error::Error + Send + Sync>,
+}
+
 /// The key and name of a duration, and its value in a window.
 type Measure = (&'static str, &'static str, fn(&WindowResult) -> Option<u64>);
 
@@ -152,17 +160,21 @@ impl Recovery {
     ///
     /// # Errors
     /// If a run cannot be read.
-    pub fn read(baseline: &Arm, platform: &Arm, broken_by_lies: &[String]) -> Result<Self, String> {
+    pub fn read(baseline: &Arm, platform: &Arm, broken_by_lies: &[String]) -> Result<Self, UnreadableRun> {
         let faults = platform
             .runs
             .first()
             .map_or_default(|run| StoredSettings::decode(&run.settings).fault_names);
-        let read = |arm: &Arm| -> Result<Vec<Trial>, String> {
+        let read = |arm: &Arm| -> Result<Vec<Trial>, UnreadableRun> {
             arm.runs
                 .iter()
                 .map(|run| {
-                    Trial::read(run, &faults, broken_by_lies, is_deployment(arm))
-                        .map_err(|error| format!("{}: {error}", run.id))
+                    Trial::read(run, &faults, broken_by_lies, is_deployment(arm)).map_err(|source| {
+                        UnreadableRun {
+                            run: run.id.clone(),
+                            source,
+                        }
+                    })
                 })
                 .collect()
         };

@@ -23,7 +23,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 ///
 /// # Errors
 /// The error that stopped it.
-pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
+pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), tally_base::Cause> {
     let share = assignment.share()?;
     let plan = Arc::new(Plan::expand(
         &assignment.experiment,
@@ -35,7 +35,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         trial: assignment.trial,
         agent_count: share.parts(),
     };
-    let driver = &LoadDriver::new(&plan, address, share).map_err(|error| error.to_string())?;
+    let driver = &LoadDriver::new(&plan, address, share)?;
     let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
@@ -51,7 +51,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         scope.spawn(move || driver.listen(&answers, is_sending_over, emit));
         let result = harness.run(trial_start, |cx| driver.send(trial_start, cx, emit));
         is_sending_over.store(true, Ordering::Release);
-        result
+        Ok(result?)
     })
 }
 

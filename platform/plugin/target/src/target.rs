@@ -91,8 +91,8 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, OwnedPlatform), TrialError
     for file in STORE_FILES {
         trial.runner.remove_on_exit(&data.join(file));
     }
-    let mut platform =
-        with_absolute_path(trial.experiment.platform().clone()).map_err(TrialError::Refused)?;
+    let mut platform = with_absolute_path(trial.experiment.platform().clone())
+        .map_err(|error| TrialError::Refused(error.to_string()))?;
     if platform.scaling.needs_forecast(platform.scaler) {
         platform.scaling.forecast = Some(trial.plan.forecast(&platform));
     }

@@ -45,7 +45,7 @@ pub use config::{ControlPlaneConfig, NodeConfig, PodConfig, Secret, SupervisorCo
 pub use control_plane::serve as serve_control_plane;
 pub use disk_and_clock::DiskOrClockFault;
 pub use node::serve as serve_node;
-pub use operator::{LocalStatus, Operator, OperatorError, PodStatus, inject_into_member};
+pub use operator::{InjectError, LocalStatus, Operator, OperatorError, PodStatus, inject_into_member};
 pub use platform::{Error, MadeWith, Options, Platform, is_foreign_data};
 pub use private::create_folder;
 pub use state::{State, StateFile};

@@ -29,6 +29,20 @@ pub enum OperatorError {
     /// It refused the call.
     #[error("the supervisor refused: {0}")]
     Refused(String),
+    /// It is of another build.
+    #[error("the supervisor has {0}")]
+    BadPod(#[source] tally_grpc::BadPod),
+}
+
+/// Why a member did not take its harms.
+#[derive(Debug, thiserror::Error)]
+pub enum InjectError {
+    /// This process cannot make the call.
+    #[error(transparent)]
+    Runtime(#[from] std::io::Error),
+    /// The member refused it, or cannot be reached.
+    #[error("{}", .0.message())]
+    Call(#[source] Box<tonic::Status>),
 }
 
 /// A pod, and how its process ended if it did.
@@ -58,15 +72,14 @@ pub struct LocalStatus {
 ///
 /// # Errors
 /// If it cannot be reached, or refuses.
-pub fn inject_into_member(address: &str, harms: Vec<Harm>) -> Result<Vec<HarmCount>, String> {
+pub fn inject_into_member(address: &str, harms: Vec<Harm>) -> Result<Vec<HarmCount>, InjectError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()
-        .map_err(|error| error.to_string())?;
+        .build()?;
     let reply = runtime.block_on(send_faults(address, None, HarmRequest { harms }));
     reply
         .map(|reply| reply.counts)
-        .map_err(|status| status.message().to_owned())
+        .map_err(|status| InjectError::Call(Box::new(status)))
 }
 
 /// A connection to a supervisor.
@@ -195,7 +208,7 @@ impl Operator {
                     pod,
                     exit_reason: ended,
                 })
-                .map_err(OperatorError::Refused)
+                .map_err(OperatorError::BadPod)
         };
         let control_plane = reply
             .control_plane

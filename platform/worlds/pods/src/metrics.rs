@@ -41,7 +41,8 @@ pub(crate) async fn start<W: World>(
     context: &RoleContext<W>,
     address: std::net::SocketAddr,
 ) -> Result<(), Error> {
-    let certificate = Certificate::generate(&CERTIFICATE_NAMES).map_err(Error::Start)?;
+    let certificate =
+        Certificate::generate(&CERTIFICATE_NAMES).map_err(|error| Error::Start(error.to_string()))?;
     let rates = Arc::new(Rates::default());
     let (sender, mut receiver) = mpsc::channel(HINT_CAPACITY);
     hints::forward_arrivals(context, sender);

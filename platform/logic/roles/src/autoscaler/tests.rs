@@ -342,7 +342,7 @@ fn the_layer_of_calls_has_an_idle_set_only_while_it_has_to_keep_one() {
             }
             _ => None,
         });
-        decisions.map(|sets| sets as u32).last()
+        decisions.map(|sets| sets as u32).next_back()
     };
     assert_eq!(decide(true, 0..60), Some(1));
     assert_eq!(decide(false, 60..120), Some(0));

@@ -27,7 +27,7 @@ impl FromValue for Variable {
         let value = Template::from_value(field, diagnostics)?;
         if let Err(problem) = Variables::default().set(field.name, value.text()) {
             diagnostics
-                .at(&field.node.place, "F0301", problem)
+                .at(&field.node.place, "F0301", problem.to_string())
                 .label("this variable")
                 .help("change it, or remove it");
             return None;

@@ -48,7 +48,7 @@ impl Trial {
         faults: &[String],
         broken_by_lies: &[String],
         is_by_kubelet: bool,
-    ) -> Result<Self, Box<dyn std::error::Error>> {
+    ) -> Result<Self, Box<dyn std::error::Error + Send + Sync>> {
         let readers = RunReader::open(&run.directory, &run.directory.display().to_string())?.trials()?;
         let (reader, report) = readers
             .first()

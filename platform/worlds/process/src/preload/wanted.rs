@@ -95,7 +95,9 @@ async fn follow<M: MetadataStore>(
             if std::mem::take(&mut is_first) {
                 wanted.forget(prefix);
             }
-            changes.into_iter().for_each(|change| wanted.apply(change));
+            for change in changes {
+                wanted.apply(change);
+            }
         });
     }
 }
