@@ -24,6 +24,7 @@ from urllib.parse import urlsplit
 
 ROOT = Path(__file__).resolve().parents[2]
 TALLY = Path(sys.argv.pop(1)).resolve()
+OWN_HOST = {"Host": "f.fn.localhost"}
 gateway = ""
 
 
@@ -260,6 +261,18 @@ export default (how) => {
                 pairs = zip(json.loads(request("GET", f"/fn/f/{topic}").body), json.loads(expected), strict=True)
                 self.assertEqual([pair for pair in pairs if pair[0] != pair[1]], [])
 
+    def test_routers_serve_unchanged_on_the_functions_own_host(self):
+        run("npm", "install", "--silent", "--no-audit", "--prefix", ".", "hono@5.0.9", "itty-router@5.0.24")
+        hono = 'import { Hono } from "hono"; export default new Hono().get("/users/:name", (c) => c.text(c.req.param("name")));'
+        itty = 'import { AutoRouter, text } from "itty-router"; export default AutoRouter().get("/users/:name", ({ name }) => text(name));'
+        for source in (hono, itty):
+            with self.subTest(source):
+                write("router.js", source)
+                advice = deploy("bundle.js", run("esbuild", "router.js", "--bundle", "--format=esm"), "--http")
+                self.assertIn("http://f.fn.localhost:", advice)
+                self.assertEqual(request("GET", "/users/ann", headers=OWN_HOST).body, b"ann")
+                self.assertEqual(request("GET", "/other", headers=OWN_HOST).status, 404)
+
     def test_the_headers_of_a_response_describe_its_bytes(self):
         source = """export default ({ url, headers }) => Response.json("hello", {
   headers: { "content-length": "99", "content-encoding": "gzip", "x-url": url }, encodeBody: headers.get("x-encode"),
@@ -403,6 +416,8 @@ def user(name):
         response = request("POST", "/fn/f/users/Zo%C3%AB", '{"age": 3}', {"Content-Type": "application/json"})
         self.assertEqual((response.status, json.loads(response.body)), (201, {"name": "Zoë", "age": 3, "url": "/fn/f/users/Zo%C3%AB"}))
         self.assertEqual(request("GET", "/fn/f/other").status, 404)
+        response = request("POST", "/users/ann", '{"age": 3}', {"Content-Type": "application/json", **OWN_HOST})
+        self.assertEqual(json.loads(response.body)["url"], "/users/ann")
 
 
 def multipart(*parts):
