@@ -458,7 +458,7 @@ impl Durability {
         if let Some((index, load)) = untested.next() {
             let remedy = match self.unconfirmed.get(index) {
                 Some(1..) => {
-                    "a redirect or an error status is no acknowledgement; if a redirect is how the service confirms a write, name it in a check: `status == 302`"
+                    "a redirect or an error status is no acknowledgement; if a redirect is how the service confirms a write, check where it leads, with `header('location')` or `response.url`"
                 }
                 _ => "check the causes of the failures",
             };

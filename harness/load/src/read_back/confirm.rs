@@ -22,6 +22,7 @@ use super::rehearsal::Encore;
 use super::{Pass, Reader, Subject, Writes, listing};
 use crate::empty_reply::Empty;
 use crate::outcome::{describe, looks_unwritten};
+use crate::requests::reply_forms::REDIRECT;
 use crate::requests::{Identity, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
@@ -95,10 +96,12 @@ fn refusal_doubt(check: &ReadBackCheck, difference: &str) -> Doubt {
         "the check `{}` misses every write whose reply {difference}, which may be a refusal: other writes got another reply",
         check.name
     );
-    Doubt::new(
-        tally_secrets::mask(&cause).into_owned(),
-        "say how the service refuses a write with `error` in [target], as in `error = \"json('$.ok') == false\"`",
-    )
+    let remedy = if difference.contains(&format!("`{REDIRECT} ")) {
+        "check where the write is redirected, with `response.url` or `header('location')`"
+    } else {
+        "say how the service refuses a write with `error` in [target], as in `error = \"json('$.ok') == false\"`"
+    };
+    Doubt::new(tally_secrets::mask(&cause).into_owned(), remedy)
 }
 
 fn broken_read_doubt(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {

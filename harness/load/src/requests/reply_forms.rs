@@ -3,7 +3,7 @@
 //! Some services refuse a write in a reply that looks like a success, as `200 {"ok": false}`, `{"code": 17}` or an `UPDATE` of no
 //! rows does. So where replies differ in form, a form counts as an acknowledgement only once a write that got it has been found.
 //!
-//! The *form* of a reply is its status and its fields, each with its value. A field that has had many values, such as an id,
+//! The *form* of a reply is its status, its fields and the parts of the URL to which it redirects, each with its value. A field that has had many values, such as an id,
 //! says nothing about success, and counts as the same in all replies.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
-use tally_clients::Exchange;
+use tally_clients::{Exchange, Response};
 
 use crate::protocol::PreparedRequest;
 
@@ -21,7 +21,7 @@ const MAX_REPLY_BYTES: usize = 4_096;
 const MAX_VALUES: usize = 4;
 /// A larger number is taken for a time or an id, and not for a code.
 const MAX_CODE: u64 = 999_999;
-/// How many words of a text count.
+/// How many words of a text count, and how many segments of a path.
 const MAX_WORDS: usize = 8;
 /// The most forms of one step that are told apart. Further ones count as the last.
 const MAX_FORMS: usize = 64;
@@ -31,6 +31,8 @@ const MAX_OTHER_WRITES: usize = 1_000_000;
 const MAX_NAMED_FIELDS: usize = 3;
 /// Stands for a value that says nothing about success.
 const ANY: &str = "*";
+/// What the names of the fields of a redirect begin with.
+pub(crate) const REDIRECT: &str = "redirect";
 
 /// The value of each field, by its path.
 pub(crate) type Form = BTreeMap<String, String>;
@@ -149,6 +151,33 @@ pub(crate) fn add_fields(form: &mut Form, path: String, value: &Value) {
     form.insert(path, text);
 }
 
+/// Adds where the write itself was redirected. The page there is no proof: it may show the confirmation of an earlier write.
+fn add_redirect(form: &mut Form, response: &Response) {
+    let unfollowed = response
+        .header("location")
+        .filter(|_| (300..400).contains(&response.status()));
+    let Some(url) = response.trail().first().map(String::as_str).or(unfollowed) else {
+        return;
+    };
+    let (place, query) = url.split_once('?').unwrap_or((url, ""));
+    // Another node may have another host.
+    let path = place
+        .split_once("://")
+        .map_or(place, |(_, rest)| rest.trim_start_matches(|c| c != '/'));
+    // Each segment is a field, so that one which names the item does not hide the others.
+    let segments = path.split('/').filter(|segment| !segment.is_empty());
+    for (number, segment) in (1..=MAX_WORDS).zip(segments) {
+        form.insert(format!("{REDIRECT} segment {number}"), words(segment));
+    }
+    let names = query
+        .split('&')
+        .filter_map(|field| Some(field.split_once('=')?.0));
+    form.insert(
+        format!("{REDIRECT} parameters"),
+        words(&Vec::from_iter(names).join(" ")),
+    );
+}
+
 /// The form of the reply in `exchange`, which is empty without one.
 pub(crate) fn form(request: &PreparedRequest, exchange: &Exchange) -> Form {
     let Some(response) = &exchange.response else {
@@ -165,6 +194,7 @@ pub(crate) fn form(request: &PreparedRequest, exchange: &Exchange) -> Form {
         form
     });
     let mut form = fields.unwrap_or_default();
+    add_redirect(&mut form, response);
     form.insert("status".to_owned(), request.status(response).to_string());
     form
 }

@@ -16,6 +16,8 @@ use super::case::pick;
 use super::{seeds, verdict};
 use notes::Notes;
 
+/// Every write is redirected to a page with the body of a success, and only this field, which is not sent, says where.
+const REFUSING_REDIRECT: (&str, &str) = ("page", "\"/notes/sign-in\"");
 const ITERATIONS: u32 = 14;
 
 /// What an iteration does after it has created a note.
@@ -110,7 +112,7 @@ struct Shape {
     title: Title,
     has_earlier_run: bool,
     has_other_client: bool,
-    /// Some writes are not stored, and their 200 has this field in place of that of a success.
+    /// Some writes are not stored, and their 200 has this field in place of that of a success; see [`REFUSING_REDIRECT`].
     refusal: Option<(&'static str, &'static str)>,
     /// After the load, every third read gets an error in a 200.
     has_busy_reads: bool,
@@ -206,7 +208,12 @@ impl Shape {
                 .then(|| {
                     pick(
                         random,
-                        &[("ok", "false"), ("result", "\"queue full\""), ("code", "17")],
+                        &[
+                            ("ok", "false"),
+                            ("result", "\"queue full\""),
+                            ("code", "17"),
+                            REFUSING_REDIRECT,
+                        ],
                     )
                 }),
             has_busy_reads: check != Check::Status && random.random_bool(0.15),
@@ -277,6 +284,13 @@ impl Shape {
                 format!("[[load.steps]]\nrepeat = '1..3'\n{inner}")
             }
         };
+        let mut steps = first + &rest;
+        if self.refusal == Some(REFUSING_REDIRECT) {
+            steps = steps.replace(
+                "[[load.steps]]\n",
+                "[[load.steps]]\nredirects = 1\ncheck = \"body contains 'stored'\"\n",
+            );
+        }
         let (path, that) = match self.check {
             Check::Title if let Flow::Counts { least } = self.flow => {
                 ("/note/{{ key }}", &*format!("json('$.count') >= {least}"))
@@ -292,7 +306,7 @@ impl Shape {
         };
         format!(
             "version = 1\nname = 'shape'\nseed = {}\nphases = {{ warmup = '0s', measure = '2s', drain = '1s' }}\n\
-             [target]\ncommand = ['notes', '{{{{ port }}}}']\n[[load]]\nname = 'notes'\nrate = '10/s'\n{first}{rest}\
+             [target]\ncommand = ['notes', '{{{{ port }}}}']\n[[load]]\nname = 'notes'\nrate = '10/s'\n{steps}\
              [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET {path}'\nthat = \"{that}\"\n",
             self.seed
         )

@@ -2,7 +2,7 @@
 
 use tally_output::Exit;
 
-use super::{Check, Defect, Flow, Key, Notes, Shape, Title, verdict};
+use super::{Check, Defect, Flow, Key, Notes, REFUSING_REDIRECT, Shape, Title, verdict};
 
 /// A correct service that assigns its ids, and a flow whose notes are read by them.
 fn plain(flow: Flow, crash: u32) -> Shape {
@@ -30,13 +30,15 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
     const WHOLE: Check = Check::Page(1_000, false);
 
     #[rustfmt::skip]
-    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 8] = [
+    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 10] = [
         ("a freed id in a loop", Churns, |shape| shape.title = Title::NumberedId, Pass),
         ("a lost id in a loop", CreatesMore, |shape| (shape.title, shape.has_victim, shape.defect) = (Title::Id, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a loss beside another pass's delete", Churns, |shape| (shape.check, shape.has_victim, shape.defect) = (WHOLE, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a removal that takes another line", Flow::AppendsAndRemoves, |shape| shape.defect = Some(Defect::RemovesMore { takes_note: false }), Unsafe),
         ("a removal that takes the note", Flow::AppendsAndRemoves, |shape| shape.defect = Some(Defect::RemovesMore { takes_note: true }), Unsafe),
         ("a refused update", UpdatesAndDeletes, |shape| shape.refusal = Some(("ok", "false")), Inconclusive),
+        ("a refusal that only its redirect shows", Nothing, |shape| (shape.key, shape.refusal) = (Key::Uuid, Some(REFUSING_REDIRECT)), Inconclusive),
+        ("a loss among redirected writes", Nothing, |shape| (shape.refusal, shape.has_victim, shape.defect) = (Some(REFUSING_REDIRECT), false, Some(Defect::RollsBack(3))), Unsafe),
         ("an error in the 200 of a read", Nothing, |shape| shape.has_busy_reads = true, Pass),
         ("a deleted note in its first state", UpdatesAndDeletes, |shape| (shape.check, shape.defect) = (WHOLE, Some(Defect::Revives)), Unsafe),
     ];

@@ -9,7 +9,7 @@ use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_load::{Pace, RequestPosition, Transport, WriteRequest, iterate};
 use tally_trial::TrialError;
 
-use super::{Check, Defect, Flow, ITERATIONS, Key, Shape};
+use super::{Check, Defect, Flow, ITERATIONS, Key, REFUSING_REDIRECT, Shape};
 use crate::run::verdicts::apis::shop::DOWNTIME;
 use crate::run::verdicts::apis::{fault, record};
 use crate::run::verdicts::serve_in_turn;
@@ -175,7 +175,7 @@ impl<'a> Notes<'a> {
         state.reads += u32::from(request.starts_with(b"GET"));
         let target = std::str::from_utf8(request).unwrap().split(' ').nth(1).unwrap();
         let is_refused = is_victim && self.shape.refuses_victim;
-        let (status, body) = if is_refused {
+        let (status, mut body) = if is_refused {
             (429, json!({}))
         } else {
             self.respond(state, &target.split('/').skip(1).collect::<Vec<_>>(), is_victim)
@@ -189,7 +189,16 @@ impl<'a> Notes<'a> {
             return Exchange { sent, response: None };
         }
         sent.status = status;
+        let is_redirected =
+            self.shape.refusal == Some(REFUSING_REDIRECT) && request.starts_with(b"POST") && status == 200;
+        let trail = is_redirected.then(
+            || match body.as_object_mut().unwrap().remove(REFUSING_REDIRECT.0) {
+                Some(page) => vec![page.as_str().unwrap().to_owned()],
+                None => vec![format!("/notes/view/{}", body["id"].as_str().unwrap())],
+            },
+        );
         let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
+        let response = response.map(|response| response.with_trail(trail));
         Exchange { sent, response }
     }
 
