@@ -384,6 +384,13 @@ def handler(_):
         write("app/arrays/__init__.py", "try: from ._core import *\nexcept ImportError as error: raise ImportError('install again') from error")
         self.assertIn("arrays._core is native code", deploy("app/handler.py", "import arrays", succeeds=False))
 
+    def test_real_packages_that_cannot_work_say_why(self):
+        write("app/requirements.txt", "pydantic\nrequests\n")
+        self.assertIn("-r DIRECTORY/requirements.txt", deploy("app/main.py", "import pydantic", succeeds=False))
+        run("pip", "install", "--quiet", "--no-compile", "--target", "app", "-r", "app/requirements.txt")
+        self.assertIn("_pydantic_core is native code", deploy("app/main.py", "from pydantic import BaseModel", succeeds=False))
+        self.assertIn("cannot use the network", deploy("app/main.py", "import requests\nrequests.get('http://localhost:1')", succeeds=False))
+
     def test_a_handler_may_do_what_flask_would_refuse(self):
         source = """def handler(request):
     if request.path == "/nothing":

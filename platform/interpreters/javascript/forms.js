@@ -55,11 +55,22 @@ export class Blob {
 }
 
 export class File extends Blob {
+  #name;
+  #lastModified;
+
   constructor(parts, name, options) {
     if (name === undefined) throw new TypeError("a File needs a name");
     super(parts, options);
-    this.name = String(name);
-    this.lastModified = Number(options?.lastModified ?? Date.now());
+    this.#name = String(name);
+    this.#lastModified = Number(options?.lastModified ?? Date.now());
+  }
+
+  get name() {
+    return this.#name;
+  }
+
+  get lastModified() {
+    return this.#lastModified;
   }
 
   get [Symbol.toStringTag]() {

@@ -14,6 +14,8 @@ MISSING_MODULE = (
     "Only the named file is deployed, unless you deploy a directory with a handler.py. Put a package there with "
     "`pip install --target DIRECTORY PACKAGE`. It must be pure Python.\n"
 )
+UNINSTALLED_REQUIREMENTS = "Tally installs nothing. Run `pip install --target DIRECTORY -r DIRECTORY/requirements.txt` first.\n"
+NO_NETWORK = "A function cannot use the network, because its replicas could get different responses.\n"
 MISSING_STANDARD_MODULE = "This part of the standard library is not available in a function.\n"
 
 
@@ -57,16 +59,26 @@ def hide_own_frames(report: traceback.TracebackException | None) -> None:
         hide_own_frames(related)
 
 
-def native_module(error: BaseException | None) -> str | None:
-    """The module whose import has failed because it is machine code. NumPy reports that as the cause of an error of its own."""
-    if error is None:
-        return None
-    if isinstance(error, ModuleNotFoundError) and error.name:
-        directory, _, stem = f"/app/{error.name.replace('.', '/')}".rpartition("/")
-        files = os.listdir(directory) if os.path.isdir(directory) else []
-        if any(file.startswith(f"{stem}.") and file.endswith((".so", ".pyd")) for file in files):
-            return error.name
-    return native_module(error.__context__)
+def is_native(module: str) -> bool:
+    directory, _, stem = f"/app/{module.replace('.', '/')}".rpartition("/")
+    files = os.listdir(directory) if os.path.isdir(directory) else []
+    return any(file.startswith(f"{stem}.") and file.endswith((".so", ".pyd")) for file in files)
+
+
+def advice(error: BaseException) -> str:
+    """Why the sandbox has caused an error. Libraries such as NumPy and requests wrap it in one of their own."""
+    cause: BaseException | None = error
+    while cause:
+        if isinstance(cause, ImportError) and cause.name and is_native(cause.name):
+            return f"{cause.name} is native code, which a function cannot load. A package must be pure Python.\n"
+        if isinstance(cause, AttributeError) and cause.obj is sys.modules.get("_socket", cause):
+            return NO_NETWORK
+        cause = cause.__context__
+    if not isinstance(error, ModuleNotFoundError):
+        return ""
+    if (error.name or "").partition(".")[0] in sys.stdlib_module_names:
+        return MISSING_STANDARD_MODULE
+    return UNINSTALLED_REQUIREMENTS if os.path.exists("/app/requirements.txt") else MISSING_MODULE
 
 
 def fail(error: BaseException, entry: str) -> NoReturn:
@@ -76,10 +88,7 @@ def fail(error: BaseException, entry: str) -> NoReturn:
     text = "".join(report.format())
     if not places and 'File "/app/' not in text:
         text = f"{entry}: {text}"
-    if native := native_module(error):
-        text += f"{native} is native code, which a function cannot load. A package must be pure Python.\n"
-    elif isinstance(error, ModuleNotFoundError):
-        text += MISSING_STANDARD_MODULE if (error.name or "").partition(".")[0] in sys.stdlib_module_names else MISSING_MODULE
+    text += advice(error)
 
     # The summary's message comes last, so that a long one cannot push the place out of the log.
     refuse(text, f"{places[-1] if places else entry}: {''.join(report.format_exception_only())}")
