@@ -239,6 +239,7 @@ fn a_function_has_every_path_of_its_own_host() {
     ] {
         let reply = client.send_to(&host, method, path, "", "").unwrap();
         let text = reply.text();
+        assert_eq!(reply.header("allow"), None);
         assert!(
             text.contains("SCRIPT_NAME=\0") && text.contains(&format!("PATH_INFO={path}\0")),
             "{text}"

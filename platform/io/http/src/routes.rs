@@ -84,7 +84,7 @@ fn without_query(handler: MethodRouter<App>) -> MethodRouter<App> {
 /// The router. It has no limits of its own: a `ConcurrencyLimitLayer` is cloned per connection, so each clone would count
 /// for itself. The accept loop's semaphore is the limit.
 pub(crate) fn router(app: App) -> Router {
-    table()
+    let routes = table()
         .into_iter()
         .fold(Router::new(), |router, (path, _, handler)| {
             router.route(path, handler)
@@ -102,10 +102,13 @@ pub(crate) fn router(app: App) -> Router {
             let message = "this path does not know that method; see /openapi.json";
             ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", message)
         })
+        .with_state(app.clone());
+    // The host is looked at before the path. A route that lacks the method would add its `Allow` to a function's response.
+    Router::new()
+        .fallback_service(routes)
         .layer(from_fn_with_state(app.clone(), http_functions::serve_own_host))
         .layer(from_fn(unread::close))
-        .layer(from_fn_with_state(app.clone(), record_metrics))
-        .with_state(app)
+        .layer(from_fn_with_state(app, record_metrics))
 }
 
 /// Counts an active request until it is dropped, also when the client went away.
