@@ -47,6 +47,11 @@ impl Image {
     }
 }
 
+/// Whether a module is that of a handler, and so has an interpreter's code.
+pub fn is_handler(module: &[u8]) -> bool {
+    find_section(module).is_some()
+}
+
 fn find_section(module: &[u8]) -> Option<&[u8]> {
     sections(module)
         .filter(|(id, _)| *id == CUSTOM_SECTION)

@@ -48,6 +48,7 @@ mod wasi;
 pub use bundle::BundleError;
 pub use compiled::BadModule;
 pub use engine::{NoEngine, engine_name, unkept_code_bytes};
+pub use image::is_handler;
 pub use interpreter::MissingInterpreter;
 pub use module::{ECHO_MODULE, version_of};
 pub use program::{Completion, HostOutOfMemory, LoadFailure, Program};

@@ -252,6 +252,10 @@ impl Machine for Scheduler {
             },
             Event::ModuleGone(version) => self.on_module_gone(now, version, out),
             Event::Compiling { set, versions } => {
+                // The time that it has spent compiling was no silence.
+                if versions.is_empty() && self.sets.is_compiling(set) {
+                    self.silence.reset(set);
+                }
                 self.sets.set_compiling(set, &versions);
                 self.dispatch(now, set.layer, out);
             }

@@ -9,7 +9,7 @@ use tally_model::NodeId;
 use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
-use tally_wasm::{Program, engine_name, version_of};
+use tally_wasm::{Program, engine_name, is_handler, version_of};
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, broadcast};
 
 use crate::guests::Module;
@@ -25,7 +25,7 @@ const SMALL_MODULE_BYTES: usize = 256 << 10;
 /// How often a load that waits for memory tries to evict again: another load may have added a module to the cache
 /// meanwhile.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
-/// Modules that are fetched and compiled at a time.
+/// Modules that are fetched and compiled at a time, beside a large one.
 const MAX_CONCURRENT_LOADS: usize = 2;
 /// After this time a chunk is requested again, because the transport may have lost it.
 const CHUNK_TIMEOUT: Duration = Duration::from_millis(500);
@@ -44,8 +44,10 @@ pub(crate) struct Modules {
     /// Passes each received chunk to all loads in progress.
     chunks: broadcast::Sender<ModuleChunk>,
     load_permits: Semaphore,
-    /// Held while a module that is not small is compiled.
+    /// Held while a module that is neither small nor a handler is compiled.
     large_compilation: tokio::sync::Mutex<()>,
+    /// Held while a handler is unpacked. Its interpreter is usually compiled already, so it does not wait for a large module.
+    handler_load: tokio::sync::Mutex<()>,
     /// One permit for each of [`MAX_RESIDENT_BYTES`].
     free_bytes: Arc<Semaphore>,
 }
@@ -58,6 +60,7 @@ impl Modules {
             chunks: broadcast::Sender::new(MAX_CONCURRENT_LOADS * CHUNK_ATTEMPTS),
             load_permits: Semaphore::new(MAX_CONCURRENT_LOADS),
             large_compilation: tokio::sync::Mutex::default(),
+            handler_load: tokio::sync::Mutex::default(),
             free_bytes: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
         }
     }
@@ -140,7 +143,7 @@ impl Modules {
     }
 
     async fn load(&self, version: Version) -> Result<Arc<Module>, String> {
-        let _load_permit = self.load_permits.acquire().await;
+        let load_permit = self.load_permits.acquire().await;
         let mut module = Vec::new();
         for index in 0..=MAX_MODULE_BYTES / CHUNK_BYTES {
             let chunk = self.fetch_chunk(version, index as u32).await.ok_or(NOT_SENT)?;
@@ -161,7 +164,12 @@ impl Modules {
 
         let _large_permit = match module.len() {
             ..=SMALL_MODULE_BYTES => None,
-            _ => Some(self.large_compilation.lock().await),
+            _ if is_handler(&module) => Some(self.handler_load.lock().await),
+            _ => {
+                // Others go on meanwhile. Few can wait here, because a set is given few calls of functions that are not yet measured.
+                drop(load_permit);
+                Some(self.large_compilation.lock().await)
+            }
         };
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
@@ -223,6 +231,35 @@ mod tests {
         }
 
         fn route(&self, _: NodeId, _: Option<String>) {}
+    }
+
+    #[tokio::test]
+    async fn a_small_module_does_not_wait_for_large_ones() {
+        let (sender, mut requests) = tokio::sync::mpsc::channel(3 * CHUNK_ATTEMPTS);
+        let modules = Modules::new(Requests(sender));
+        let _compiling = modules.large_compilation.lock().await;
+        let all = [
+            vec![1; SMALL_MODULE_BYTES + 1],
+            vec![2; SMALL_MODULE_BYTES + 1],
+            ECHO_MODULE.to_vec(),
+        ];
+        let scheduler = async {
+            while let Some(request) = requests.recv().await {
+                let module = all.iter().find(|module| version_of(module) == request.version);
+                let bytes = module
+                    .unwrap()
+                    .chunks(CHUNK_BYTES)
+                    .nth(request.index as usize)
+                    .map(<[u8]>::to_vec);
+                modules.receive_chunk(ModuleChunk { bytes, ..request });
+            }
+        };
+        let [first, second, small] = all.each_ref().map(|module| modules.get(version_of(module)));
+        tokio::select! {
+            biased;
+            _ = async { tokio::join!(first, second, scheduler) } => unreachable!("the lock is held"),
+            small = tokio::time::timeout(Duration::from_mins(1), small) => assert!(small.unwrap().is_some()),
+        }
     }
 
     /// A scheduler of an earlier release names no engine.

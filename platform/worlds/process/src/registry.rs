@@ -85,8 +85,8 @@ pub(crate) struct StoredRegistry<M> {
     max_bytes: usize,
     /// Fails unless a module can run, and tells whether it has to be preloaded. It blocks.
     check: CheckModule,
-    /// Lets this gateway make one change at a time, which bounds the memory for compiling modules.
-    change_lock: Mutex<()>,
+    /// Lets this gateway check and store one module at a time, which bounds the memory for compiling. Other changes do not wait.
+    upload_lock: Mutex<()>,
 }
 
 impl<M: MetadataStore> StoredRegistry<M> {
@@ -97,7 +97,7 @@ impl<M: MetadataStore> StoredRegistry<M> {
             retention,
             max_bytes: MAX_STORED_BYTES,
             check,
-            change_lock: Mutex::new(()),
+            upload_lock: Mutex::new(()),
         }
     }
 
@@ -293,7 +293,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn deploy<'a>(&'a self, name: &'a str, deployment: Deployment) -> RegistryFuture<'a, Function> {
         Box::pin(async move {
-            let _change_guard = self.change_lock.lock().await;
+            let upload_guard = self.upload_lock.lock().await;
             let Deployment {
                 module,
                 http,
@@ -341,6 +341,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
                         .await?;
                 }
             }
+            drop((module, upload_guard));
 
             for _ in 0..MAX_ATTEMPTS {
                 let current = self.read(function_key(name)).await?;
@@ -354,7 +355,6 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn roll_back<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _change_guard = self.change_lock.lock().await;
             for _ in 0..MAX_ATTEMPTS {
                 let Some(current) = self.read::<Function>(function_key(name)).await? else {
                     return Ok(None);
@@ -381,7 +381,6 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn remove<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _change_guard = self.change_lock.lock().await;
             for _ in 0..MAX_ATTEMPTS {
                 let Some(current) = self.read::<Function>(function_key(name)).await? else {
                     return Ok(None);
@@ -534,6 +533,33 @@ mod tests {
         assert_eq!(other.get("f").await.unwrap().unwrap().version, current.version);
         let (first, second) = tokio::try_join!(one.remove("f"), other.remove("f")).unwrap();
         assert_ne!(first.is_some(), second.is_some());
+    }
+
+    /// No scheduler is there to say that the members have the large module.
+    #[tokio::test]
+    async fn other_changes_do_not_wait_for_a_staged_module() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
+        let is_large = |bytes: &[u8]| Ok(bytes == module(9).module);
+        let registry =
+            StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO, is_large);
+        let old = registry.deploy("large", module(1)).await.unwrap();
+
+        let others = async {
+            while store.list("staged/", 1).await.unwrap().is_empty() {
+                tokio::task::yield_now().await;
+            }
+            for pages in [2, 3] {
+                registry.deploy("small", module(pages)).await.unwrap();
+            }
+            registry.roll_back("small").await.unwrap().unwrap();
+            registry.remove("small").await.unwrap().unwrap();
+            assert_eq!(registry.get("large").await.unwrap(), Some(old));
+        };
+        tokio::select! {
+            _ = registry.deploy("large", module(9)) => panic!("it ended before the other changes"),
+            () = others => {}
+        }
     }
 
     #[tokio::test]

@@ -205,6 +205,10 @@ impl Sets {
             })
     }
 
+    pub(super) fn is_compiling(&self, id: SetId) -> bool {
+        self.by_id.get(&id).is_some_and(|set| !set.compiling.is_empty())
+    }
+
     pub(super) fn set_compiling(&mut self, id: SetId, versions: &[Version]) {
         if let Some(set) = self.by_id.get_mut(&id) {
             set.compiling = versions.iter().map(ToString::to_string).collect();

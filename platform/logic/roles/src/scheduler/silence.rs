@@ -4,6 +4,7 @@
 //! lie or are stuck. Tasks are pure, so other members can compute them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{FaultEvent, FaultType, Instant, Member, Protocol, SetId};
@@ -13,6 +14,9 @@ use crate::worker::longest_service;
 
 /// Task timeouts in a row without any answer after which members of a set are replaced.
 const MAX_SILENT_TIMEOUTS: u32 = 3;
+/// How much longer a set may be silent while it compiles, since new members would start over. There is a limit, because a liar may
+/// claim to compile for ever.
+const MAX_COMPILING: Duration = Duration::from_mins(5);
 
 /// When each set began to refuse tasks or let them expire without answering any.
 #[derive(Debug, Default)]
@@ -42,8 +46,11 @@ impl Scheduler {
     fn rebuild_if_silent(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
-        let allowed_silence = self.config.timing_of(set.layer).task_timeout * timeouts
+        let mut allowed_silence = self.config.timing_of(set.layer).task_timeout * timeouts
             + longest_service(&self.config, set.layer);
+        if self.sets.is_compiling(set) {
+            allowed_silence += MAX_COMPILING;
+        }
         if now.since(since) < allowed_silence {
             return;
         }

@@ -65,6 +65,22 @@ fn an_unresponsive_set_is_rebuilt() {
     assert_eq!(blamed(true, true, |_| {}, |_| {}), []);
 }
 
+#[test]
+fn a_set_that_compiles_is_rebuilt_only_after_minutes() {
+    let mut bench = Bench::new(|config| config.protocol = Protocol::Pbft);
+    let set = bench.set_of(Layer::Add, 0, SetState::Ready, 4);
+    let versions = vec![tally_model::function::Version([1; 32])];
+    bench.event(Event::Compiling { set, versions });
+    bench.requested("1+2");
+    let is_fault =
+        |command: &Command| matches!(command, Command::Observe(seen) if seen.step == Step::FaultRaised);
+    let first_fault = (1..400).find(|_| {
+        bench.advance(Duration::from_secs(1));
+        bench.take().iter().any(is_fault)
+    });
+    assert!(matches!(first_fault, Some(300..)), "{first_fault:?}");
+}
+
 /// The leader is among the blamed members, whatever its index: in `collect` no other member can stop a set alone.
 #[test]
 fn the_leader_is_blamed_first() {
