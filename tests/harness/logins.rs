@@ -222,6 +222,48 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(0);
 }
 
+/// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.
+/// Where it `breaks`, it denies every save after the third.
+fn site_with_forms(breaks: bool) -> MockServer {
+    let saves = Mutex::new(0);
+    MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, target, body), mut saves) = (parts(request), saves.lock().unwrap());
+        let is_known = !line(request, "Cookie: user=").is_empty();
+        match (method, target) {
+            ("GET", "/login") if is_known => response("302 Found", "Location: /\r\n", b""),
+            ("POST", "/login") => response(
+                "200 OK",
+                "Set-Cookie: user=ann; Path=/\r\n",
+                br#"{"expires_in": 1}"#,
+            ),
+            ("POST", _) => {
+                *saves += 1;
+                let is_denied = body != format!("token-{}", *saves / 4) || (breaks && *saves > 3);
+                reply(if is_denied { 403 } else { 200 }, "")
+            }
+            _ => reply(200, &format!("token-{}", *saves / 4)),
+        }
+    })
+}
+
+#[test]
+fn what_an_old_login_has_left_behind_is_not_held_against_the_service() {
+    let logins = [
+        "login = [{ request = 'GET /login', redirects = 0, capture.form = \"regex('token-.+')\" }, { request = 'POST /login' }]",
+        "login.request = 'POST /login'",
+    ];
+    let cases = logins
+        .into_iter()
+        .flat_map(|login| [(login, false), (login, true)]);
+    in_turns(cases, |(login, breaks)| {
+        let load = format!(
+            "iterations = 9\n{login}\nsteps = [{{ request = 'GET /form', capture.token = \"regex('token-.+')\" }}, \
+             {{ request = 'POST /save', body = '{{{{ token }}}}', check = 'status == 200' }}]"
+        );
+        run(&Sandbox::new(), &site_with_forms(breaks), &load, UNHURRIED).expect_of_run(breaks.into());
+    });
+}
+
 #[test]
 fn a_denied_setup_names_the_header_that_it_lacked() {
     let load = "iterations = 1\nset.who = 'ann'\nheaders.x-user = '{{ who }}'\nsetup.request = 'POST /account'\nrequest = 'GET /account'";

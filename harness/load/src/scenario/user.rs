@@ -28,6 +28,10 @@ pub(super) struct User {
     pub(super) session: Session,
     /// Whether it has a login that has not been denied.
     is_logged_in: bool,
+    /// Whether its cookies are those that an earlier login has left.
+    has_cookies_of_login: bool,
+    /// The step whose repetition was denied with values from before the new login, until that step succeeds.
+    stale_repetition: Option<usize>,
     lifetime: Lifetime,
     pub(super) socket: SocketLife,
     /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.
@@ -125,12 +129,15 @@ impl User {
 
     pub(super) fn resume(&mut self, login: Login) {
         (self.session, self.is_logged_in, self.lifetime) = (login.session, login.is_valid, login.lifetime);
+        self.has_cookies_of_login = true;
     }
 
     pub(super) fn new(steps: Steps<'_>, first_turn: Turn) -> Self {
         Self {
             session: steps.new_session(),
             is_logged_in: false,
+            has_cookies_of_login: false,
+            stale_repetition: None,
             lifetime: Lifetime::default(),
             socket: SocketLife::default(),
             unexcused_denial: None,
@@ -219,7 +226,7 @@ impl User {
             match login.advance(steps, session, latest.take(), pauses) {
                 Stop::End => {
                     iteration.login = None;
-                    self.is_logged_in = true;
+                    (self.is_logged_in, self.has_cookies_of_login) = (true, true);
                     if let Some(cursor) = &iteration.cursor {
                         steps.act_in_iteration(session, self.first_turn.position, cursor.draw);
                     }

@@ -3,8 +3,13 @@
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
 //!
-//! Once a stated lifetime is over, a 400 or a 404 is a denial too. A denial of the repetition is always an error.
-//! Parallel requests that were denied are repeated one by one.
+//! Once a stated lifetime is over, a 400 or a 404 is a denial too. Parallel requests that were denied are repeated one by one.
+//!
+//! What the old login has left behind is Tally's doing, so it gets one excuse before the service is blamed:
+//!
+//! - A login that fails with the old cookies starts over without them. Many sites show no form to a user whom they still know.
+//! - A denial of the repetition is an error, unless it has sent what the iteration captured under the old login, such as the token of
+//!   a form. The step must then succeed before that is excused again.
 
 use std::time::Duration;
 
@@ -13,6 +18,7 @@ use tally_clients::Exchange;
 use tally_history::{Cause, Completion, Outcome, Status};
 
 use super::User;
+use crate::jars::Jars;
 use crate::protocol::BODY_ERROR;
 use crate::scenario::step::Steps;
 
@@ -75,6 +81,23 @@ impl User {
         self.unexcused_denial.take_if(is_cured).map(|(_, age)| age)
     }
 
+    /// If `done` is a step of a new login that the cookies of the old one may have spoiled: excuses it, and drops both.
+    fn starts_login_over(&mut self, done: &mut Completion) -> bool {
+        let is_spoiled = matches!(done.cause, Some(Cause::Check | Cause::Status))
+            && !done.too_slow
+            && matches!(done.status, Some(Status::Http(..=404)))
+            && self.has_cookies_of_login
+            && self.session.cookies.values().next().is_some();
+        if is_spoiled {
+            excuse(done);
+            self.has_cookies_of_login = false;
+            self.session.cookies = Jars::default();
+            self.iteration.login = None;
+            self.iteration.waiting = 0..0;
+        }
+        is_spoiled
+    }
+
     /// Excuses `done` if it has met the end of a login. Returns whether `step` is repeated after a new one.
     pub(super) fn react_to_denial(
         &mut self,
@@ -86,8 +109,11 @@ impl User {
         if !steps.scenario.spec.logs_in_again() {
             return false;
         }
-        let renewal = &mut self.iteration.renewal;
         let is_login = self.iteration.login.is_some();
+        if is_login && self.starts_login_over(done) {
+            return true;
+        }
+        let renewal = &mut self.iteration.renewal;
         let was_repeated = !is_login && renewal.repeated_step.take().is_some();
         let now = exchange.sent.last_byte_ns;
         // Some services treat an expired login as none, and then hide an item or reject its request.
@@ -97,6 +123,7 @@ impl User {
             && self.lifetime.is_over(steps, step, now);
         if is_login || !(is_turned_away || steps.needs_login(done)) {
             if done.outcome == Outcome::Ok {
+                self.stale_repetition.take_if(|stale| *stale == step);
                 self.lifetime.note(steps, step, &self.session, exchange);
             } else if !is_login && self.lifetime.may_have_ended(steps, step, now) {
                 suggest_denied(steps, done);
@@ -104,13 +131,16 @@ impl User {
             return false;
         }
 
-        if was_repeated {
+        if was_repeated && self.stale_repetition.is_none() && sends_captured_value(steps, step) {
+            self.stale_repetition = Some(step);
+            if self.unexcused_denial.is_none_or(|(denied, _)| denied != step) {
+                excuse(done);
+            }
+        } else if was_repeated {
             // The new login did not help, so the login was not the cause.
             self.unexcused_denial = None;
         } else if self.lifetime.may_have_ended(steps, step, now) {
-            done.session_expired = true;
-            done.cause = Some(Cause::Status);
-            done.failed_check = None;
+            excuse(done);
         } else {
             self.unexcused_denial = Some((step, self.lifetime.age(now)));
         }
@@ -125,6 +155,21 @@ impl User {
         }
         repeats
     }
+}
+
+fn excuse(done: &mut Completion) {
+    done.session_expired = true;
+    done.cause = Some(Cause::Status);
+    done.failed_check = None;
+}
+
+/// Whether `step` may send a value that an earlier step of its iteration has captured, or that is made of one.
+fn sends_captured_value(steps: Steps<'_>, step: usize) -> bool {
+    let scenario = steps.scenario;
+    let earlier = &scenario.steps[scenario.spec.login.end..step];
+    let mut sent = scenario.steps[step].sent_variables.iter();
+    earlier.iter().any(|earlier| !earlier.captures.is_empty())
+        && sent.any(|variable| !scenario.lasting_variables.contains(variable))
 }
 
 /// Adds to the reason of a failure that only the experiment can say whether it is a denial.
