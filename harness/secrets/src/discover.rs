@@ -428,4 +428,22 @@ mod tests {
         ];
         assert_eq!(found, expected);
     }
+
+    #[test]
+    fn the_text_around_a_placeholder_is_part_of_the_credential() {
+        let places: [fn(&str) -> Value; 4] = [
+            |password| json!({ "form": [["password", password]] }),
+            |password| json!({ "body": format!(r#"{{"user":"u{{{{ u }}}}","Password":"{password}"}}"#) }),
+            |password| json!({ "path": format!("/login?password={password}&page=2") }),
+            |password| json!({ "url": format!("pg://ann:{password}@db/x") }),
+        ];
+        for place in places {
+            let secrets_of = |password: &str| found(&place(password), &[]);
+            assert_eq!(secrets_of("Tbl{{ u }}pw-Xk29qLm"), ["TALLY_PASSWORD=pw-Xk29qLm"]);
+            assert_eq!(secrets_of("Xk29qLm7{{ u }}{{ v }}"), ["TALLY_PASSWORD=Xk29qLm7"]);
+            for harmless in ["{{ row.Xk29qLm7 }}", "password-{{ u }}", "Xk29qLm7={{ u }}"] {
+                assert_eq!(secrets_of(harmless), [""; 0], "{harmless}");
+            }
+        }
+    }
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::names::is_credential_field;
 use crate::scan::scan;
+use crate::shape::looks_generated;
 
 /// The names whose values end up in a credential, and the text that the experiment gives them.
 #[derive(Debug, Default)]
@@ -46,7 +47,11 @@ impl<'a> Sources<'a> {
         let named: BTreeSet<_> = named.iter().copied().collect();
         while let Some((owner, text)) = pending.pop() {
             for part in secret_parts(text) {
-                if !part.contains("{{") && !named.contains(&(owner, part)) {
+                if part.contains("{{") {
+                    found
+                        .literals
+                        .extend(generated_text(part).map(|text| (owner, text)));
+                } else if !named.contains(&(owner, part)) {
                     found.literals.push((owner, part));
                 }
                 for name in placeholders(part) {
@@ -84,6 +89,17 @@ fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     insides
         .filter(|inside| signing_keys(inside).next().is_none())
         .filter_map(|inside| Some(inside.split('|').next()?.trim()))
+}
+
+/// What looks like a password between the placeholders of `template`, as in `{{ user }}-Xk29qLm`.
+fn generated_text(template: &str) -> impl Iterator<Item = &str> {
+    let mut parts = template.split("{{");
+    let first = parts.next();
+    let after_placeholders = parts.filter_map(|part| Some(part.split_once("}}")?.1));
+    // A space follows a scheme, such as `AWS4-HMAC-SHA256`. The other separators are those of a list of fields.
+    let is_one_token = |text: &str| !text.contains([' ', '=', ',', '/', '"', '\\']);
+    let texts = first.into_iter().chain(after_placeholders);
+    texts.filter(move |text| is_one_token(text) && looks_generated(text))
 }
 
 /// The arguments of filters such as `hmac_sha256(key)`.
