@@ -247,6 +247,26 @@ fn a_function_has_every_path_of_its_own_host() {
         sandbox.write("answer.json", &certificate(&sandbox, &reply, "").text());
         sandbox.tally(&["verify", "answer.json"]).expect(0);
     }
+
+    // A browser would send the host of `Show` in lower case, and so reach `show`.
+    let twin = sandbox
+        .tally(&["deploy", "Show", "f.wasm", "--http", "--env", "WHO=twin"])
+        .expect(0);
+    assert!(!twin.err.contains(".fn.localhost"), "{}", twin.err);
+    let by_path = client.send_to("localhost", "GET", "/fn/Show/", "", "").unwrap();
+    assert!(by_path.text().contains("WHO=twin"));
+    for spelling in [
+        "Show.fn.localhost",
+        "SHOW.FN.LOCALHOST:80",
+        "show.fn.localhost.:80",
+    ] {
+        let text = client.send_to(spelling, "GET", "/a", "", "").unwrap().text();
+        assert!(
+            text.contains("PATH_INFO=/a\0") && !text.contains("WHO=twin"),
+            "{spelling}: {text}"
+        );
+    }
+
     let other = client
         .send_to("nobody.fn.localhost", "GET", "/fn/show/", "", "")
         .unwrap();

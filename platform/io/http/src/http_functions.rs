@@ -39,7 +39,7 @@ pub(crate) async fn serve_own_host(app: State<App>, request: Request, next: Next
     }
 }
 
-fn name_in_host(headers: &HeaderMap) -> Option<&str> {
+fn name_in_host(headers: &HeaderMap) -> Option<String> {
     function_of_host(headers.get(header::HOST)?.to_str().ok()?)
 }
 
@@ -85,7 +85,7 @@ async fn submit_request(
     head: Parts,
     mut body: Body,
 ) -> Result<(Response, blake3::Hash), ApiError> {
-    let name = function_name(&head)?;
+    let name = &function_name(&head)?;
     let idempotency_key = input::visible_ascii_header(
         &head.headers,
         &submit::IDEMPOTENCY_KEY_HEADER,
@@ -145,10 +145,13 @@ async fn submit_request(
     }
 }
 
-fn function_name(head: &Parts) -> Result<&str, ApiError> {
+fn function_name(head: &Parts) -> Result<String, ApiError> {
     let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
     let in_host = name_in_host(&head.headers);
-    let name = in_host.or(below_prefix.split('/').next()).unwrap_or_default();
+    let name = in_host
+        .as_deref()
+        .or(below_prefix.split('/').next())
+        .unwrap_or_default();
     if !is_function_name(name) {
         // An invalid name may be of any length, so only its start is quoted.
         return Err(functions::not_found(&format!("{name:.64}")));
@@ -160,7 +163,7 @@ fn function_name(head: &Parts) -> Result<&str, ApiError> {
         let message = format!("a service worker must be below {PATH_PREFIX}{name}/");
         return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message));
     }
-    Ok(name)
+    Ok(name.to_owned())
 }
 
 /// The headers that a function gets.

@@ -40,9 +40,15 @@ pub const HOP_BY_HOP_HEADERS: [&str; 9] = [
 /// Names in lower case and values, in their order.
 pub type Headers = Vec<(String, String)>;
 
-/// The name of the function whose own host is in this value of `Host`, if it is one.
-pub fn function_of_host(host: &str) -> Option<&str> {
-    host.split(':').next()?.strip_suffix(HOST_SUFFIX)
+/// The name of the function whose own host is in this value of `Host`, if it is one. Host names have no case, and browsers
+/// send them in lower case, so a function with a capital in its name has no host.
+pub fn function_of_host(host: &str) -> Option<String> {
+    let host = host.split(':').next()?;
+    let host = host.strip_suffix('.').unwrap_or(host);
+    let (name, suffix) = host.split_at_checked(host.len().checked_sub(HOST_SUFFIX.len())?)?;
+    suffix
+        .eq_ignore_ascii_case(HOST_SUFFIX)
+        .then(|| name.to_ascii_lowercase())
 }
 
 /// All that a function learns of a request.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tally_history::utc_time;
 use tally_model::function::{CHANGE_TIMEOUT, Function, LogEntry, Variables};
-use tally_model::http::{HOST_SUFFIX, PATH_PREFIX};
+use tally_model::http::{HOST_SUFFIX, PATH_PREFIX, function_of_host};
 use tally_output::{CommandError, Exit, Output};
 use tally_wasm::{Deployment, ReadError, read_function};
 
@@ -61,11 +61,9 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, CommandErro
                 "next: curl -i http://{address}{PATH_PREFIX}{}/",
                 function.name
             ));
-            if address.ip().is_loopback() {
-                let (name, port) = (&function.name, address.port());
-                output.note(&format!(
-                    "or, if its routes begin at `/`: curl -i http://{name}{HOST_SUFFIX}:{port}/"
-                ));
+            let host = format!("{}{HOST_SUFFIX}:{}", function.name, address.port());
+            if address.ip().is_loopback() && function_of_host(&host).as_ref() == Some(&function.name) {
+                output.note(&format!("or, if its routes begin at `/`: curl -i http://{host}/"));
             }
         }
         _ => output.note(&format!("next: tally calc '{}(\"ARGUMENT\")'", function.name)),
