@@ -273,6 +273,11 @@ export default (how) => {
                 self.assertEqual(request("GET", "/users/ann", headers=OWN_HOST).body, b"ann")
                 self.assertEqual(request("GET", "/other", headers=OWN_HOST).status, 404)
 
+    def test_the_url_of_a_request_has_no_dot_segments(self):
+        self.deploy("export default ({ url }) => url;", "--http")
+        for path, seen in (("/x/../a/./b", "/a/b"), ("/x/%2E%2e/a?q=/../", "/a?q=/../"), ("/.well-known/a", "/.well-known/a")):
+            self.assertEqual(request("GET", path, headers=OWN_HOST).body.decode(), f"http://f.fn.localhost{seen}")
+
     def test_the_headers_of_a_response_describe_its_bytes(self):
         source = """export default ({ url, headers }) => Response.json("hello", {
   headers: { "content-length": "99", "content-encoding": "gzip", "x-url": url }, encodeBody: headers.get("x-encode"),

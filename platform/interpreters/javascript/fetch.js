@@ -160,13 +160,18 @@ class Message {
   }
 }
 
+/** A router that reads the text of a URL must see the path that `URL` gives. Few URLs are worth the cost of parsing. */
+function withoutDotSegments(url) {
+  return /\/(\.|%2e)|\\/i.test(url) && URL.canParse(url) ? new URL(url).href : url;
+}
+
 export class Request extends Message {
   #signal;
 
   constructor(input, init) {
     const original = input instanceof Request ? input : null;
     super(init?.body ?? original, init?.headers ?? original?.headers);
-    this.url = original?.url ?? String(input);
+    this.url = original?.url ?? withoutDotSegments(String(input));
     this.method = (init?.method ?? original?.method ?? "GET").toUpperCase();
     this.redirect = init?.redirect ?? original?.redirect ?? "follow";
     this.#signal = init?.signal ?? original?.#signal;
