@@ -402,7 +402,7 @@ def handler(_):
         return None
     if request.path == "/number":
         return 1.5, 201
-    return [request.url, request.stream.read().decode(), request.form.to_dict(), request.json, request.data.decode()]
+    return [request.url, request.stream.read().decode(), request.form.to_dict(), request.get_json(force=True), request.data.decode()]
 """
         self.deploy(source, "--http")
         response = request("POST", "/fn/f?a=b", "[1]", {"Content-Type": "application/x-www-form-urlencoded"})
@@ -506,6 +506,7 @@ class FunctionsFramework(Tutorials, InNewDirectory):
             (200, "POST", "/", '{"name": "Ann"}', JSON),
             (200, "POST", "/", "{", JSON),
             (200, "POST", "/", "name=Bob+B", FORM),
+            (200, "POST", "/", '{"name": "Ann"}', FORM),
             (200, "POST", "/", "Cy", {"Content-Type": "text/plain"}),
         )
 
@@ -521,6 +522,7 @@ class FunctionsFramework(Tutorials, InNewDirectory):
             (204, "OPTIONS", "/"),
             (201, "POST", "/", '{"title": "\\u00c9"}', JSON),
             (400, "POST", "/", "{", JSON),
+            (415, "POST", "/", '{"title": "a"}', FORM),
             (405, "DELETE", "/"),
         )
 

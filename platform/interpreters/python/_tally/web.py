@@ -12,17 +12,12 @@ from . import coroutines, wsgi
 
 # CPython specialises an instruction once it has run a few times.
 REHEARSALS = 20
-REHEARSED_REQUEST = ["HTTP_HOST=localhost", "REQUEST_URI=/?a=b", "QUERY_STRING=a=b", "CONTENT_LENGTH=2"]
+REHEARSED_REQUEST = ["HTTP_HOST=localhost", "REQUEST_URI=/?a=b", "QUERY_STRING=a=b", "CONTENT_LENGTH=2", "CONTENT_TYPE=application/json"]
 
 
 class Request(flask.Request):
-    """`json` and `data` ignore the content type, because `curl -d` labels everything as a form."""
-
-    def get_json(self, force: bool = True, silent: bool = False, cache: bool = True) -> Any:
-        return super().get_json(force, silent, cache)
-
     def keep_body(self) -> None:
-        """Otherwise reading `form` would leave nothing for `data`, nor `data` for `stream`."""
+        """Otherwise a form would leave nothing for `data`, and `curl -d` labels everything as a form."""
         self.stream = io.BytesIO(self.get_data())
 
     @cached_property
