@@ -1,7 +1,7 @@
 //! Makes sure that a miss is a loss before it counts as one.
 //!
 //! A miss is *unproven* if the check itself may be the cause: it was never seen to pass after such steps, it reads only a
-//! page, or it has stopped working. So is that of a write which may have been refused. Such writes are read again after all others.
+//! page, or it has stopped working. So is that of a write which may have been refused, or taken for one of an earlier run. Such writes are read again after all others.
 //! If those leave the question open, Tally first rehearses once more. A miss that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
 //!
 //! The second rehearsal is needed if the read-back found nothing at all, no longer finds what it had found, found a
@@ -91,6 +91,17 @@ fn upsert_doubt(check: &ReadBackCheck) -> Doubt {
     )
 }
 
+fn known_number_doubt(check: &ReadBackCheck) -> Doubt {
+    Doubt::new(
+        format!(
+            "the check `{}` misses writes, as it missed the first of the rehearsal; they send numbers that every run repeats, \
+             which the service may take for idempotency keys",
+            check.name
+        ),
+        "send `{{ id }}` in place of `n` or a counter",
+    )
+}
+
 fn refusal_doubt(check: &ReadBackCheck, difference: &str) -> Doubt {
     let cause = format!(
         "the check `{}` misses every write whose reply {difference}, which may be a refusal: other writes got another reply",
@@ -177,6 +188,8 @@ impl Reader<'_> {
             &|| refusal_doubt(check, difference)
         } else if row.is_shown && check.count.is_some() && check.observed().has_old_items {
             &|| doubts::old_items(check, "")
+        } else if check.observed().may_know_numbers {
+            &|| known_number_doubt(check)
         } else if is_unmarked {
             &|| doubts::no_mark(check)
         } else if may_be_full {

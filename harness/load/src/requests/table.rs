@@ -163,6 +163,8 @@ pub(crate) struct Table {
     pub(crate) has_failing_content: bool,
     /// A planned key had an item before the load.
     pub(crate) has_old_items: bool,
+    /// The service may ignore a write whose number an earlier run has sent.
+    pub(crate) may_know_numbers: bool,
     /// It has failed for an item that was not written yet, or was deleted.
     pub(crate) has_seen_absence: bool,
     /// It failed for an item that existed before the load, so it may be a check of deletions.

@@ -84,6 +84,9 @@ pub(super) struct Witness<'a> {
     sufficient_steps: BTreeSet<usize>,
     /// The steps that sent a number of the rehearsal, and whose write the check then missed.
     missed_with_number: BTreeSet<usize>,
+    /// The first step of an iteration, if its item was not there at all before the check had ever held, and the check has no use
+    /// for the number.
+    missed_at_first: Option<usize>,
     /// The steps that name the item before theirs, and were seen to leave it where it is.
     sparing_steps: BTreeSet<usize>,
     /// A step has ended an item that it is not about, so that no load could be judged.
@@ -126,6 +129,7 @@ impl<'a> Witness<'a> {
             confirmed_steps: BTreeMap::new(),
             sufficient_steps: BTreeSet::new(),
             missed_with_number: BTreeSet::new(),
+            missed_at_first: None,
             sparing_steps: BTreeSet::new(),
             harm: None,
         }
@@ -159,13 +163,19 @@ impl<'a> Witness<'a> {
 
     /// Forgets what it has seen of the steps, if the numbers of the rehearsal may be why a write never appeared. They are far above those of
     /// the load, and a correct service may round or clamp them. The load's own items then show whether the check works.
+    ///
+    /// Every run has the same numbers, so the service may also have taken the first for an idempotency key that it knew. That is noted.
     pub(super) fn forget_if_misled_by_numbers(&mut self) {
+        let may_know_numbers = (self.missed_at_first).is_some_and(|step| {
+            self.sufficient_steps.contains(&step) || !self.confirmed_steps.contains_key(&step)
+        });
         if (self.missed_with_number.iter()).any(|step| !self.confirmed_steps.contains_key(step)) {
             let old = std::mem::replace(self, Self::new(self.check)).table;
             self.table.fails_for_old_item = old.fails_for_old_item;
             self.table.known_outline = old.known_outline;
             (self.table.known_fields, self.table.absent_replies) = (old.known_fields, old.absent_replies);
         }
+        self.table.may_know_numbers = may_know_numbers;
     }
 
     /// The table, with a doubt for each write that made the check fail for good.
@@ -478,6 +488,11 @@ impl<'a> Witness<'a> {
             load.sends_numbers || check.uses_number || beside_ids.any(|text| text.contains(&number));
         if has_number && after.found.is_miss() {
             self.missed_with_number.insert(*step);
+            let is_stored =
+                after.is_shown && (check.sends_id || self.claims(item, &item.versions).has_mark(last, reply));
+            if last == 0 && !self.has_held && !check.uses_number && !is_stored {
+                self.missed_at_first = Some(*step);
+            }
         }
 
         let session = item.values_for_read(last);

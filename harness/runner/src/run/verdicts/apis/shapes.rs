@@ -112,6 +112,8 @@ struct Shape {
     title: Title,
     has_earlier_run: bool,
     has_other_client: bool,
+    /// Each creation sends `n`, and the service answers a known one with the id of that note, and stores nothing.
+    has_idempotency_keys: bool,
     /// Some writes are not stored, and their 200 has this field in place of that of a success; see [`REFUSING_REDIRECT`].
     refusal: Option<(&'static str, &'static str)>,
     /// After the load, every third read gets an error in a 200.
@@ -204,6 +206,7 @@ impl Shape {
             // Nothing tells a filtered page from a listing if it has its cursor from the start.
             has_earlier_run: random.random_bool(0.4) && !matches!(check, Check::FilteredPage(_)),
             has_other_client: random.random_bool(0.4),
+            has_idempotency_keys: key == Key::Serial && flow == Nothing && seed % 3 == 0,
             refusal: (matches!(flow, Nothing | UpdatesAndDeletes | Recolours) && random.random_bool(0.25))
                 .then(|| {
                     pick(
@@ -256,6 +259,9 @@ impl Shape {
         let create = |keys: &str| match self.key {
             Key::Uuid => write("create/{{ key }}", &format!("set.key = '{{{{ uuid }}}}'\n{keys}")),
             Key::Number => write("create/{{ key }}", "set.key = '{{ n }}'"),
+            Key::Serial if self.has_idempotency_keys => {
+                write("create/once-{{ n }}", "capture.key = \"json('$.id')\"")
+            }
             Key::Serial => write("create/-", &format!("capture.key = \"json('$.id')\"\n{keys}")),
         };
         let delete = "[[load.steps]]\neffect = 'delete'\nchance = 0.4\nrequest = 'POST /delete/{{ key }}'\n";
@@ -327,6 +333,7 @@ impl Shape {
             && !misses_passes
             && sees_all
             && self.refusal.is_none()
+            && !(self.has_idempotency_keys && self.has_earlier_run)
             && !matches!(self.check, Check::Page(..1_000, _) | Check::FilteredPage(_))
     }
 }

@@ -14,6 +14,7 @@ fn plain(flow: Flow, crash: u32) -> Shape {
         title: Title::Text,
         has_earlier_run: false,
         has_other_client: false,
+        has_idempotency_keys: false,
         refusal: None,
         has_busy_reads: false,
         crash,
@@ -30,7 +31,7 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
     const WHOLE: Check = Check::Page(1_000, false);
 
     #[rustfmt::skip]
-    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 10] = [
+    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 12] = [
         ("a freed id in a loop", Churns, |shape| shape.title = Title::NumberedId, Pass),
         ("a lost id in a loop", CreatesMore, |shape| (shape.title, shape.has_victim, shape.defect) = (Title::Id, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a loss beside another pass's delete", Churns, |shape| (shape.check, shape.has_victim, shape.defect) = (WHOLE, false, Some(Defect::RollsBack(1))), Unsafe),
@@ -39,6 +40,8 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
         ("a refused update", UpdatesAndDeletes, |shape| shape.refusal = Some(("ok", "false")), Inconclusive),
         ("a refusal that only its redirect shows", Nothing, |shape| (shape.key, shape.refusal) = (Key::Uuid, Some(REFUSING_REDIRECT)), Inconclusive),
         ("a loss among redirected writes", Nothing, |shape| (shape.refusal, shape.has_victim, shape.defect) = (Some(REFUSING_REDIRECT), false, Some(Defect::RollsBack(3))), Unsafe),
+        ("the idempotency keys of an earlier run", Nothing, |shape| (shape.has_idempotency_keys, shape.has_earlier_run) = (true, true), Inconclusive),
+        ("a loss among new idempotency keys", Nothing, |shape| (shape.has_idempotency_keys, shape.has_victim, shape.defect) = (true, false, Some(Defect::RollsBack(3))), Unsafe),
         ("an error in the 200 of a read", Nothing, |shape| shape.has_busy_reads = true, Pass),
         ("a deleted note in its first state", UpdatesAndDeletes, |shape| (shape.check, shape.defect) = (WHOLE, Some(Defect::Revives)), Unsafe),
     ];
@@ -47,6 +50,9 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
             let mut shape = plain(flow, crash);
             change(&mut shape);
             let notes = Notes::of(&shape);
+            if shape.has_earlier_run {
+                notes.run("earlier-1", None);
+            }
             let exit = verdict(&notes.run("later-1", shape.defect));
             let expected = if expected == Unsafe && !notes.is_harmed() {
                 Pass

@@ -1,6 +1,7 @@
 //! The simulated service of a [`Shape`]: it keeps notes, has the shape's defect, and knows what it has really lost.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -40,6 +41,8 @@ impl Note {
 struct State {
     now: u64,
     notes: Vec<Note>,
+    /// The key of the note that each idempotency key has created.
+    created: BTreeMap<String, String>,
     /// The index of the note of each change, and what it was before.
     journal: Vec<(usize, Content)>,
     /// How many requests the load has sent; none outside the load.
@@ -247,6 +250,14 @@ impl<'a> Notes<'a> {
                 reply[field] = serde_json::from_str(value).unwrap();
                 return (200, reply);
             }
+            (["create", once, ..], _) if self.shape.has_idempotency_keys => {
+                if let Some(key) = state.created.get(*once) {
+                    return (200, acknowledgement(key));
+                }
+                let index = state.add("-", state.load_requests.is_some());
+                (state.created).insert((*once).to_owned(), state.notes[index].key.clone());
+                index
+            }
             (["create", key, ..], _) => state.add(key, state.load_requests.is_some()),
             // A note that a crash between two steps has lost is not there to be changed.
             _ if state.find(path[1]).is_none() && state.crashed.is_some() && !state.is_dropping() => {
@@ -316,12 +327,15 @@ impl<'a> Notes<'a> {
 
     /// Runs the experiment as the trial with this `tag`.
     pub(super) fn run(&self, tag: &str, defect: Option<Defect>) -> CheckReport {
-        let mut notes = self.state.take().notes;
+        let State {
+            mut notes, created, ..
+        } = self.state.take();
         for note in &mut notes {
             note.is_of_load = false;
         }
         self.state.replace(State {
             notes,
+            created,
             defect,
             ..State::default()
         });
