@@ -224,7 +224,7 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
 
 /// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.
 /// Where it `breaks`, it denies every save after the third.
-fn site_with_forms(breaks: bool) -> MockServer {
+fn site_with_forms(lifetime: u32, breaks: bool) -> MockServer {
     let saves = Mutex::new(0);
     MockServer::on("127.0.0.1:0", move |request| {
         let ((method, target, body), mut saves) = (parts(request), saves.lock().unwrap());
@@ -234,7 +234,7 @@ fn site_with_forms(breaks: bool) -> MockServer {
             ("POST", "/login") => response(
                 "200 OK",
                 "Set-Cookie: user=ann; Path=/\r\n",
-                br#"{"expires_in": 1}"#,
+                format!(r#"{{"expires_in": {lifetime}}}"#).as_bytes(),
             ),
             ("POST", _) => {
                 *saves += 1;
@@ -252,16 +252,50 @@ fn what_an_old_login_has_left_behind_is_not_held_against_the_service() {
         "login = [{ request = 'GET /login', redirects = 0, capture.form = \"regex('token-.+')\" }, { request = 'POST /login' }]",
         "login.request = 'POST /login'",
     ];
+    // A lifetime of a second is over at once, and so explains any denial. A site that then stops saving has shown too little to pass.
+    let sites = [(1, false, 0), (1, true, 3), (600, true, 1)];
     let cases = logins
         .into_iter()
-        .flat_map(|login| [(login, false), (login, true)]);
-    in_turns(cases, |(login, breaks)| {
+        .flat_map(|login| sites.map(|site| (login, site)));
+    in_turns(cases, |(login, (lifetime, breaks, exit))| {
         let load = format!(
             "iterations = 9\n{login}\nsteps = [{{ request = 'GET /form', capture.token = \"regex('token-.+')\" }}, \
              {{ request = 'POST /save', body = '{{{{ token }}}}', check = 'status == 200' }}]"
         );
-        run(&Sandbox::new(), &site_with_forms(breaks), &load, UNHURRIED).expect_of_run(breaks.into());
+        run(
+            &Sandbox::new(),
+            &site_with_forms(lifetime, breaks),
+            &load,
+            UNHURRIED,
+        )
+        .expect_of_run(exit);
     });
+}
+
+#[test]
+fn the_agents_know_that_the_rehearsal_has_used_up_a_login() {
+    let site = Mutex::new((0, Vec::new()));
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, target, _), (logins, items)) = (parts(request), &mut *site.lock().unwrap());
+        match method {
+            "POST" => {
+                *logins += 1;
+                reply(if *logins > 2 { 429 } else { 200 }, "")
+            }
+            "PUT" => {
+                items.push(target.to_owned());
+                reply(201, "")
+            }
+            _ if items.iter().any(|item| item == target) => reply(200, "an item"),
+            _ => reply(404, ""),
+        }
+    });
+    let load = format!(
+        "users = 2\nthink = '50ms'\n{LOGIN}\nsteps = [{{ effect = 'write', request = 'PUT /{{{{ id }}}}' }}]\n\
+         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /{{{{ id }}}}'\nthat = 'status == 200'\n"
+    );
+    let done = run(&Sandbox::new(), &server, &load, &["--agents", "2"]).expect_of_run(3);
+    says(&done, "the rehearsal has logged in too");
 }
 
 #[test]

@@ -14,6 +14,8 @@ use crate::checker::{Checker, Trial, step};
 use crate::finding::{Example, Finding};
 use crate::report::CheckReport;
 
+/// How often the end of one login can turn a step away: once, and again for a value that the old login has left.
+const DENIALS_PER_EXPIRY: u64 = 2;
 /// A page of the bitmap of ids has 8 words of 64 bits.
 const IDS_PER_PAGE: u64 = 8 * 64;
 
@@ -41,6 +43,8 @@ struct StepCounts {
     succeeded: u64,
     sent_outside_faults: u64,
     succeeded_outside_faults: u64,
+    /// The denials that the end of a login explains.
+    expired_outside_faults: u64,
 }
 
 #[derive(Debug, Default)]
@@ -133,6 +137,7 @@ impl Responses {
         counts.succeeded += u64::from(is_ok);
         counts.sent_outside_faults += u64::from(is_outside);
         counts.succeeded_outside_faults += u64::from(is_ok && is_outside);
+        counts.expired_outside_faults += u64::from(done.session_expired && is_outside);
     }
 
     /// Marks a request as seen. An id that appears twice is a defect of the history.
@@ -227,6 +232,7 @@ impl Responses {
     /// How many steps of scenarios succeeded, the first that did not, and the error responses that are no violation.
     fn coverage(&self, contract: &Contract) -> Vec<Coverage> {
         const FAILING: &str = "check the causes of its errors; if its status is intended, expect it with a `check`, and a redirect with one of `response.url`";
+        const EXPIRED: &str = "the service denies it, or logins end before it: let them last longer";
         const UNREACHED: &str = "it was never reached: check its `if` or `chance`, or lengthen the measure phase; `optional = true` allows this";
 
         let mut measured = 0;
@@ -247,6 +253,9 @@ impl Responses {
                     ("", FAILING)
                 } else if counts.sent_outside_faults > 0 && counts.succeeded_outside_faults == 0 {
                     (" outside the faults", FAILING)
+                } else if counts.expired_outside_faults > DENIALS_PER_EXPIRY * counts.succeeded_outside_faults
+                {
+                    (" under most of its logins", EXPIRED)
                 } else if counts.sent_before_measure_end == 0 && !is_optional {
                     (
                         " in the measure phase",

@@ -213,7 +213,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), tally_base:
     let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
-    updates.apply_setup_sessions(&loads, &options);
+    updates.apply_setup(&loads, &options);
 
     let (_feed, new_tokens) = tally_secrets::TokenFeed::open();
     let new_tokens = std::sync::Mutex::new(new_tokens);

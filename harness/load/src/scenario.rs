@@ -25,6 +25,7 @@ use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Start, Turn};
 pub(crate) use logins::Logins;
 pub(crate) use step::Steps;
+pub(crate) use user::ExtraLogins;
 use user::User;
 
 /// The pause after an iteration that could not begin. It waits for no response, so the user would otherwise spin.

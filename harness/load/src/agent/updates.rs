@@ -1,7 +1,8 @@
 //! Updates from the harness to its agents.
 //!
-//! Only the harness runs a scenario's setup steps and watches the cluster. So it tells the agents the variables and
-//! cookies that the setup produced, which nodes should currently receive requests, and when faults were in effect.
+//! Only the harness runs a scenario's setup steps and rehearsal, and watches the cluster. So it tells the agents the variables and
+//! cookies that the setup produced, how often the rehearsal has logged in, which nodes should currently receive requests, and when
+//! faults were in effect.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -22,8 +23,8 @@ const ADDRESS_LEASE: Duration = Duration::from_secs(5);
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Update {
-    /// The session that each setup ended with, by the index of its load.
-    Setup(Vec<(u16, Session)>),
+    /// One for each load.
+    Setup(Vec<Prepared>),
     Routes {
         /// The indices of the nodes that claim the role to which the load is sent, such as the leader.
         followed: Vec<usize>,
@@ -36,18 +37,27 @@ enum Update {
     },
 }
 
-/// The [`Update::Setup`] message; none if no scenario has run a setup.
+/// What the harness has done for a load before its start.
+#[derive(Serialize, Deserialize)]
+struct Prepared {
+    /// The session that its setup ended with.
+    session: Option<Session>,
+    extra_logins: u32,
+}
+
+/// The [`Update::Setup`] message; none if it would say nothing.
 pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
-    let sessions = (0..).zip(&loads.loads).filter_map(|(index, load)| {
-        let scenario = load
-            .scenario
-            .as_ref()
-            .filter(|scenario| scenario.spec.has_setup())?;
-        let (session, _options) = scenario.after_setup.get()?;
-        Some((index, session.clone()))
+    let prepared = loads.loads.iter().map(|load| {
+        let scenario = (load.scenario.as_ref()).filter(|scenario| scenario.spec.has_setup());
+        let after_setup = scenario.and_then(|scenario| scenario.after_setup.get());
+        Prepared {
+            session: after_setup.map(|(session, _options)| session.clone()),
+            extra_logins: load.extra_logins.count(),
+        }
     });
-    let sessions: Vec<_> = sessions.collect();
-    (!sessions.is_empty()).then(|| json!(Update::Setup(sessions)))
+    let prepared: Vec<_> = prepared.collect();
+    let has_news = |load: &Prepared| load.session.is_some() || load.extra_logins > 0;
+    (prepared.iter().any(has_news)).then(|| json!(Update::Setup(prepared)))
 }
 
 /// The [`Update::Routes`] message; none unless the target is a cluster, or a fault has begun.
@@ -76,8 +86,7 @@ pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> 
 /// What an agent has been told.
 #[derive(Default)]
 pub(super) struct Updates {
-    /// The session that each setup ended with, by the index of its load.
-    sessions: OnceLock<Vec<(u16, Session)>>,
+    prepared: OnceLock<Vec<Prepared>>,
     /// The indices of the nodes that should receive the load now.
     followed: Mutex<Vec<usize>>,
 }
@@ -107,9 +116,9 @@ impl Updates {
             // How long the update stays valid. Only one with addresses expires.
             let mut lease = None;
             match serde_json::from_value(update).map_err(|_| "it is another version of Tally")? {
-                Update::Setup(sessions) => {
+                Update::Setup(prepared) => {
                     // The setup runs once, so a second message would be ignored.
-                    let _ = shared.sessions.set(sessions);
+                    let _ = shared.prepared.set(prepared);
                 }
                 Update::Routes {
                     followed,
@@ -136,10 +145,12 @@ impl Updates {
         updates
     }
 
-    /// Gives each scenario the variables of its setup. They arrive before the start time does.
-    pub(super) fn apply_setup_sessions(&self, loads: &BoundLoads, options: &Options) {
-        for (load, session) in self.sessions.get().into_iter().flatten() {
-            if let Some(scenario) = &loads.load(*load).scenario {
+    /// Gives each load what the harness has prepared. That arrives before the start time does.
+    pub(super) fn apply_setup(&self, loads: &BoundLoads, options: &Options) {
+        for (load, prepared) in loads.loads.iter().zip(self.prepared.get().into_iter().flatten()) {
+            // Any agent may have the displaced users.
+            load.extra_logins.add(prepared.extra_logins, true);
+            if let (Some(scenario), Some(session)) = (&load.scenario, &prepared.session) {
                 scenario
                     .after_setup
                     .get_or_init(|| (session.clone(), options.clone()));

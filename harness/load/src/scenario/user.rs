@@ -1,5 +1,6 @@
 //! One user of a scenario: its login, its iteration, and what it does after each response.
 
+mod admission;
 mod expiry;
 mod lifetime;
 mod renewal;
@@ -13,6 +14,8 @@ use tally_config::Think;
 use tally_history::{Cause, Completion, Ending, Outcome};
 use tally_request::{Cell, CellType};
 
+use self::admission::Admission;
+pub(crate) use self::admission::ExtraLogins;
 use self::lifetime::Lifetime;
 use self::renewal::Renewal;
 use super::cursor::{Cursor, Latest, Pauses, Stop};
@@ -30,9 +33,8 @@ pub(super) struct User {
     is_logged_in: bool,
     /// Whether its cookies are those that an earlier login has left.
     has_cookies_of_login: bool,
-    /// The step whose repetition was denied with values from before the new login, until that step succeeds.
-    stale_repetition: Option<usize>,
     lifetime: Lifetime,
+    admission: Admission,
     pub(super) socket: SocketLife,
     /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.
     unexcused_denial: Option<(usize, Duration)>,
@@ -110,6 +112,7 @@ pub(super) struct Login {
     session: Session,
     is_valid: bool,
     lifetime: Lifetime,
+    admission: Admission,
 }
 
 impl User {
@@ -124,12 +127,13 @@ impl User {
             },
             is_valid: self.is_logged_in && !needs_socket,
             lifetime: self.lifetime,
+            admission: self.admission,
         }
     }
 
     pub(super) fn resume(&mut self, login: Login) {
         (self.session, self.is_logged_in, self.lifetime) = (login.session, login.is_valid, login.lifetime);
-        self.has_cookies_of_login = true;
+        (self.has_cookies_of_login, self.admission) = (true, login.admission);
     }
 
     pub(super) fn new(steps: Steps<'_>, first_turn: Turn) -> Self {
@@ -137,8 +141,8 @@ impl User {
             session: steps.new_session(),
             is_logged_in: false,
             has_cookies_of_login: false,
-            stale_repetition: None,
             lifetime: Lifetime::default(),
+            admission: Admission::default(),
             socket: SocketLife::default(),
             unexcused_denial: None,
             iterations: 0,
@@ -283,6 +287,7 @@ impl User {
         let step = self.iteration.step(strand);
         let spec = &steps.scenario.spec.steps[step];
         let repeats = self.react_to_denial(steps, step, exchange, done);
+        self.review_admission(steps, step, done);
         let iteration = &mut self.iteration;
         iteration.ended_requests += 1;
         if !is_complete && !repeats {
@@ -358,6 +363,9 @@ impl User {
         if self.handle_stop(steps, stop) {
             Next::Step(think)
         } else if is_at_end {
+            if !self.iteration.has_failed {
+                self.admission = Admission::Granted;
+            }
             Next::End(think)
         } else {
             self.end_early(steps, exchange, think.unwrap_or(load_think))

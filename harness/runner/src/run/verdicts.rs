@@ -8,6 +8,7 @@ mod custom_checker;
 mod laws;
 mod logins;
 mod models;
+mod quotas;
 mod read_backs;
 mod store;
 

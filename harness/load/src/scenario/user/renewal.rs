@@ -5,11 +5,13 @@
 //!
 //! Once a stated lifetime is over, a 400 or a 404 is a denial too. Parallel requests that were denied are repeated one by one.
 //!
-//! What the old login has left behind is Tally's doing, so it gets one excuse before the service is blamed:
+//! What the old login has left behind is Tally's doing:
 //!
 //! - A login that fails with the old cookies starts over without them. Many sites show no form to a user whom they still know.
 //! - A denial of the repetition is an error, unless it has sent what the iteration captured under the old login, such as the token of
-//!   a form. The step must then succeed before that is excused again.
+//!   a form. It then counts as the denial before it does.
+//!
+//! So the end of one login excuses a step at most twice. The checker of responses requires a success for every two such excuses.
 
 use std::time::Duration;
 
@@ -123,7 +125,6 @@ impl User {
             && self.lifetime.is_over(steps, step, now);
         if is_login || !(is_turned_away || steps.needs_login(done)) {
             if done.outcome == Outcome::Ok {
-                self.stale_repetition.take_if(|stale| *stale == step);
                 self.lifetime.note(steps, step, &self.session, exchange);
             } else if !is_login && self.lifetime.may_have_ended(steps, step, now) {
                 suggest_denied(steps, done);
@@ -131,8 +132,7 @@ impl User {
             return false;
         }
 
-        if was_repeated && self.stale_repetition.is_none() && sends_captured_value(steps, step) {
-            self.stale_repetition = Some(step);
+        if was_repeated && sends_captured_value(steps, step) {
             if self.unexcused_denial.is_none_or(|(denied, _)| denied != step) {
                 excuse(done);
             }

@@ -1,17 +1,21 @@
 //! The laws of denials, over generated sites with expiring logins.
 //!
 //! A site that ends a login only after a fault or its stated lifetime is charged with no error. One that denies other logins is
-//! charged with each of those denials, so it misses the default success rate. `TALLY_TEST_SEEDS=0..100000` searches further.
+//! charged with each of those denials, so it misses the default success rate. Both hold whatever an old login leaves behind, in cookies
+//! or in the token of a form. `TALLY_TEST_SEEDS=0..100000` searches further.
 
 use std::cell::RefCell;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use tally_checkers::{Options, Registry};
 use tally_clients::{Exchange, Response, Sent};
 use tally_config::{Plan, Url};
 use tally_core::FaultSpans;
-use tally_history::{Cause, Line, Outcome, TrialReader, TrialWriter, read_history};
-use tally_load::{BoundLoads, Recorder, RequestPosition, iterate_while};
+use tally_history::{
+    Cause, CheckResult, Contract, Line, Outcome, TrialReader, TrialWriter, Validity, read_history,
+};
+use tally_load::{BoundLoads, Recorder, RequestPosition, contract, iterate_while};
 use tally_output::Exit;
 use tally_trial::SharedWriter;
 
@@ -58,6 +62,10 @@ enum Defect {
     Bursts(u64),
     /// No login works.
     LosesStore,
+    /// No write is taken after this many, whatever its login and its token.
+    DeniesWrites(u64),
+    /// Only the first login is shown a form.
+    ClosesDoor,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +79,8 @@ struct Case {
     fault: Option<u64>,
     /// Whether the login also sets a cookie for a message, which lasts a second.
     has_flash_cookie: bool,
+    /// Whether the site shows no form to a user who has the cookie of an earlier login.
+    remembers_users: bool,
     defect: Option<Defect>,
 }
 
@@ -116,11 +126,13 @@ impl Case {
                     "{ request = 'POST /orders/{{ id }}' }, { request = 'GET /account' }",
                     "{ request = 'POST /forms/{{ id }}', check = \"header('location') == '/thanks'\" }",
                     "{ repeat = 20, on_failure = 'continue', request = 'POST /orders/{{ uuid }}' }",
+                    "{ request = 'GET /form', capture.nonce = \"regex('n[0-9]+')\" }, { request = 'POST /orders/{{ id }}?{{ nonce }}' }",
                 ],
             ),
             interval: random.random_range(SECOND / 5..SECOND * 2 / 3),
             fault: pick(random, &[None, None, Some(0), Some(12)]).map(|delay| PLANNED_FAULT + delay * SECOND),
             has_flash_cookie: random.random_bool(0.3),
+            remembers_users: random.random_bool(0.4),
             defect: Some(pick(
                 random,
                 &[
@@ -128,16 +140,23 @@ impl Case {
                     Defect::Forgets(length),
                     Defect::Bursts(length),
                     Defect::LosesStore,
+                    Defect::DeniesWrites(length - 1),
+                    Defect::ClosesDoor,
                 ],
             )),
         }
     }
 
     fn text(self) -> String {
+        let door = if self.remembers_users {
+            "{ request = 'GET /door', check = \"body == 'form'\" }, "
+        } else {
+            ""
+        };
         let mut text = format!(
             "version = 1\nname = 'case'\nphases.measure = '1m'\nprogram = [{{ name = 'app', command = ['app', '{{{{ port }}}}'] }}]\n\
              [[load]]\nname = 'user'\nusers = 1\nheaders.token = '{{{{ token }}}}'\n\
-             login = {{ request = 'POST /enter', capture.token = \"json('$.token')\" }}\nsteps = [{}]\n",
+             login = [{door}{{ request = 'POST /enter', capture.token = \"json('$.token')\" }}]\nsteps = [{}]\n",
             self.steps
         );
         if self.statement == Statement::SessionKey {
@@ -157,12 +176,15 @@ impl Case {
 #[derive(Debug, Default)]
 struct Site {
     now: u64,
+    logins: u64,
     logged_in_at: u64,
     requests_since_login: u64,
     requests: u64,
     /// The denials that a fault or the lifetime has caused, and the others.
     expiries: u64,
     wrong_denials: u64,
+    /// The requests that it has refused for what an earlier login had left.
+    leftovers: u64,
     /// The first requests of a login that the kill had ended.
     killed_at_once: u64,
     writes: Vec<String>,
@@ -177,7 +199,7 @@ impl Site {
         let mut sent = Sent::scheduled(n.into(), self.now);
         (sent.sent_ns, sent.attempts) = (Some(self.now), 1);
         (sent.first_byte_ns, sent.last_byte_ns) = (self.now, self.now);
-        let (text, trail) = self.respond(case, request.split(' ').nth(1).unwrap());
+        let (text, trail) = self.respond(case, request);
         self.now += case.interval;
 
         let response = Response::parse(format!("HTTP/1.1 {text}").as_bytes()).unwrap();
@@ -187,9 +209,23 @@ impl Site {
     }
 
     /// The response from its status on, and the redirects that the client has followed to it.
-    fn respond(&mut self, case: Case, path: &str) -> (String, Option<Vec<String>>) {
+    fn respond(&mut self, case: Case, request: &str) -> (String, Option<Vec<String>>) {
         const COOKIE: &str = "Set-Cookie: session=1; Path=/; Max-Age=10\r\n";
-        if path == "/enter" {
+        let target = request.split(' ').nth(1).unwrap();
+        let (path, nonce) = target.split_once('?').unwrap_or((target, ""));
+        if path == "/door" {
+            let page = if request.contains("known=1") {
+                self.leftovers += 1;
+                "welcome back"
+            } else if case.defect == Some(Defect::ClosesDoor) && self.logins > 0 {
+                self.wrong_denials += 1;
+                "closed"
+            } else {
+                "form"
+            };
+            return (format!("200 OK\r\n\r\n{page}"), None);
+        } else if path == "/enter" {
+            self.logins += 1;
             (self.logged_in_at, self.requests_since_login) = (self.now, 0);
             let (header, body) = match case.statement {
                 Statement::None | Statement::SessionKey => ("", r#"{"token": "opaque"}"#.to_owned()),
@@ -206,7 +242,12 @@ impl Site {
             } else {
                 ""
             };
-            return (format!("200 OK\r\n{header}{flash}\r\n{body}"), None);
+            let known = if case.remembers_users {
+                "Set-Cookie: known=1; Path=/\r\n"
+            } else {
+                ""
+            };
+            return (format!("200 OK\r\n{header}{flash}{known}\r\n{body}"), None);
         }
 
         self.requests += 1;
@@ -219,33 +260,40 @@ impl Site {
             .fault
             .is_some_and(|at| (self.logged_in_at..=self.now).contains(&at));
         self.killed_at_once += u64::from(was_killed && self.requests_since_login == 1);
+        let is_write = request.starts_with("POST");
         let is_wronged = case.defect.is_some_and(|defect| match defect {
             Defect::EndsEarly => age >= LIFETIME / 2,
             Defect::Forgets(count) => self.now > LIFETIME * 3 / 2 && self.requests_since_login > count,
             Defect::Bursts(length) => self.requests % (10 + length) >= 10,
             Defect::LosesStore => true,
+            Defect::DeniesWrites(count) => is_write && self.writes.len() as u64 >= count,
+            Defect::ClosesDoor => false,
         });
+        let current_nonce = format!("n{}", self.logins);
         if has_expired || was_killed {
             self.expiries += 1;
         } else if is_wronged {
             self.wrong_denials += 1;
+        } else if !nonce.is_empty() && nonce != current_nonce {
+            self.leftovers += 1;
         } else {
             let header = if case.statement == Statement::RollingCookie {
                 COOKIE
             } else {
                 ""
             };
-            self.writes.extend((path != "/account").then(|| path.to_owned()));
+            self.writes.extend(is_write.then(|| path.to_owned()));
             let status = if path.starts_with("/forms") {
                 "303 See\r\nLocation: /thanks"
             } else {
                 "200 OK"
             };
-            return (format!("{status}\r\n{header}\r\nyours"), None);
+            let body = if path == "/form" { &current_nonce } else { "yours" };
+            return (format!("{status}\r\n{header}\r\n{body}"), None);
         }
 
         // Only the confirmation of a write may have been turned away.
-        if path != "/account" && !matches!(case.denial, Denial::Status(_) | Denial::Page(_)) {
+        if is_write && !matches!(case.denial, Denial::Status(_) | Denial::Page(_)) {
             self.writes.push(path.to_owned());
         }
         match case.denial {
@@ -267,6 +315,8 @@ struct Counts {
     errors: u64,
     undecided: u64,
     failed_checks: u64,
+    /// Whether the checker of responses misses evidence that a step works.
+    is_untested: bool,
 }
 
 fn run(case: Case) -> (Counts, Site) {
@@ -281,6 +331,12 @@ fn run(case: Case) -> (Counts, Site) {
         .or_else(|_| tempfile::tempdir())
         .unwrap();
     let writer = SharedWriter::from(TrialWriter::create(directory.path()).unwrap());
+    // No fault is on record, so none excuses a step for the checker.
+    let contract = Contract {
+        planned_faults: 0,
+        ..contract(&experiment, experiment.service().unwrap(), &plan)
+    };
+    writer.write(|writer| writer.contract(&contract));
     let site = RefCell::new(Site::default());
     iterate_while(
         &loads,
@@ -298,8 +354,16 @@ fn run(case: Case) -> (Counts, Site) {
     );
     writer.finish().unwrap();
 
-    let mut counts = Counts::default();
-    read_history(&TrialReader::at(directory.path()).history_path(), &[], |line| {
+    let trial = TrialReader::at(directory.path());
+    let report = Registry::default().check(&trial, &Options::default()).unwrap();
+    let is_untested = |result: &CheckResult| {
+        result.checker == CheckResult::RESPONSES && result.validity == Validity::CannotTell
+    };
+    let mut counts = Counts {
+        is_untested: report.checkers.iter().any(is_untested),
+        ..Counts::default()
+    };
+    read_history(&trial.history_path(), &[], |line| {
         if let Line::Request(record) = line {
             let done = &record.done;
             counts.sent += 1;
@@ -321,6 +385,7 @@ fn a_400_or_404_is_excused_only_after_a_stated_lifetime() {
             denial: Denial::Status(status),
             steps: "{ request = 'POST /orders/{{ id }}' }, { request = 'GET /account' }",
             fault: None,
+            remembers_users: false,
             defect: None,
             ..Case::draw(0)
         };
@@ -339,8 +404,9 @@ fn a_400_or_404_is_excused_only_after_a_stated_lifetime() {
 
 #[test]
 fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
-    let (mut score, mut all_excused) = (Score::default(), 0);
-    for seed in seeds(0..150) {
+    let (mut score, mut all_excused, mut all_leftovers) = (Score::default(), 0, 0);
+    // Rare cases: a kill follows an expiry at once, and a cookie of a second seems to explain every denial.
+    for seed in seeds(0..150).chain([150, 1549]) {
         let broken = Case::draw(seed);
         for case in [
             Case {
@@ -353,24 +419,27 @@ fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
             let about = format!("seed {seed}: {case:?}, {counts:?}");
             assert_eq!(
                 counts.errors + counts.excused,
-                site.expiries + site.wrong_denials,
+                site.expiries + site.wrong_denials + site.leftovers,
                 "{about}"
             );
             // A kill between a new login and its repetition costs an error, which lies within the fault.
             let errors = (counts.errors - counts.undecided).saturating_sub(site.killed_at_once);
-            let exit = if errors * 100 > counts.sent || (case.defect.is_none() && errors > 0) {
+            // Some defects show only in a write, or in a second login.
+            let is_broken = site.wrong_denials > 0;
+            let exit = if errors * 100 > counts.sent || (!is_broken && errors > 0) {
                 Exit::Fail
-            } else if counts.undecided > 0 || site.expiries + site.wrong_denials == site.requests {
+            } else if counts.undecided > 0 || counts.is_untested {
                 Exit::Inconclusive
             } else {
                 Exit::Pass
             };
-            if !score.add(seed, case.defect.is_some(), exit) && exit != Exit::Inconclusive {
+            if !score.add(seed, is_broken, exit) && exit != Exit::Inconclusive {
                 println!("{about}");
             }
             if case.defect.is_none() {
                 assert!(counts.failed_checks <= counts.errors, "{about}");
                 all_excused += counts.excused;
+                all_leftovers += site.leftovers;
             }
 
             let writes = site.writes.len();
@@ -380,5 +449,5 @@ fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
         }
     }
     score.finish("expiring logins");
-    assert!(all_excused > 0);
+    assert!(all_excused > all_leftovers && all_leftovers > 0);
 }
