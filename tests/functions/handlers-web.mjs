@@ -75,6 +75,9 @@ const cases = [
     return seen;
   },
   () => Response.redirect("http://example.com/", 200),
+  () => Response.redirect("/relative"),
+  () => Response.redirect(null),
+  () => (1234567.891).toLocaleString("en-US"),
   () => [...new TextEncoder().encode("aé€😀\ud800")],
   () => ["a€", "😀😀"].map((text) => new TextEncoder().encodeInto(text, new Uint8Array(5))).map(({ read, written }) => [read, written]),
   () => new TextDecoder().decode(bytes(0xef, 0xbb, 0xbf, 0x80, 65, 0xe2, 0x82, 66, 0xed, 0xa0, 0x80, 0xc0, 0xaf, 0xf4, 0x90, 0, 0xf0, 0x9f)),

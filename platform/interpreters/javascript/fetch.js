@@ -218,7 +218,7 @@ export class Response extends Message {
 
   static redirect(location, status = 302) {
     if (!REDIRECTS.includes(Number(status))) throw new RangeError(`a redirect has the status ${REDIRECTS.join(", ")}, not ${status}`);
-    return new Response(null, { status, headers: { location: URL.parse(location) ?? location } });
+    return new Response(null, { status, headers: { location: new URL(location) } });
   }
 }
 

@@ -4,8 +4,9 @@
 /** Replaces a method by `implement`, which gets `this` and the first `acceptedCount` arguments. */
 function define(type, name, acceptedCount, implement) {
   function checked(...values) {
-    if (values.slice(acceptedCount).some((value) => value !== undefined)) {
-      throw new RangeError(`${name} cannot follow a locale or options, because there is no Intl`);
+    const [locale = "en", options] = values.slice(acceptedCount);
+    if (!/^en(-US)?$/i.test(locale) || options !== undefined) {
+      throw new RangeError(`${name} cannot follow options or a locale other than en-US, because there is no Intl`);
     }
     return implement(this, ...values);
   }
