@@ -144,6 +144,7 @@ impl Action {
                 nodes
                     .exec(node, command, timeout, is_cancelled)
                     .map(|exited| Reply::Exited(exited, begun.elapsed()))
+                    .map_err(|error| error.to_string())
             }
         };
         reply.map_err(Failure::Unknown)
@@ -175,15 +176,18 @@ impl Action {
                 if !self.condition.as_ref().is_some_and(BoundCheck::asks_status) {
                     let is_starting =
                         error_code(response).is_some_and(|code| STARTING_ERROR_CODES.contains(&code));
-                    request.require_success(response).map_err(if is_starting {
-                        Failure::Starting
-                    } else {
-                        Failure::Refused
-                    })?;
+                    request
+                        .require_success(response)
+                        .map_err(|why| why.0)
+                        .map_err(if is_starting {
+                            Failure::Starting
+                        } else {
+                            Failure::Refused
+                        })?;
                 }
                 request
                     .decode(response, *latency, check_condition)
-                    .map_err(Failure::Unknown)?
+                    .map_err(|error| Failure::Unknown(error.0))?
             }
             (Reply::Response(..), Call::Command(_) | Call::Label(_)) => {
                 unreachable!("a command gets no response")

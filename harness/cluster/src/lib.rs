@@ -28,7 +28,7 @@ mod startup;
 mod step;
 
 pub use member::{Member, PROBE_TIMEOUT};
-pub use nodes::{CommandOutput, Nodes};
+pub use nodes::{CommandOutput, ExecError, Nodes};
 pub use parallel::in_parallel;
 pub use roles::{Observer, Roles};
 pub use startup::{Startup, error_with_log};

@@ -3,6 +3,9 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+/// Why a command has no exit code: the target's own error, whose type differs between targets.
+pub type ExecError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The nodes of a running target, in the order of its members.
 pub trait Nodes: Debug + Send + Sync {
     /// False while a fault has killed or paused the node.
@@ -26,7 +29,7 @@ pub trait Nodes: Debug + Send + Sync {
         command: &[String],
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String>;
+    ) -> Result<CommandOutput, ExecError>;
 }
 
 /// How a command ended.

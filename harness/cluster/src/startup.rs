@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tally_config::SetupNodes;
 use tally_core::Context as _;
+use tally_core::Unready;
 use tally_load::ServiceClient;
 use tally_programs::last_lines;
 use tally_supervisor::Poller;
@@ -29,11 +30,11 @@ pub struct Startup<'a, F> {
 
 impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     /// Runs the readiness probe of the node with this name, if it has one. The error says why it is not ready.
-    pub fn probe_readiness(&self, name: &str) -> Option<Result<(), String>> {
+    pub fn probe_readiness(&self, name: &str) -> Option<Result<(), Unready>> {
         let node = self.roles.members.iter().position(|member| member.name == name)?;
         let timeout = self.client.service.connection.timeout.max(PROBE_TIMEOUT);
         let ready = self.run(self.roles.members[node].ready.as_ref()?, node, timeout);
-        Some(ready.map_err(|why| format!("`ready`: {}", String::from(why))))
+        Some(ready.map_err(|why| Unready(format!("`ready`: {}", String::from(why)))))
     }
 
     /// Runs the `setup` of `group`, whose nodes are ready.

@@ -21,6 +21,31 @@ pub enum Outcome {
     Unknown,
 }
 
+/// Why an [`Entry`] is no operation of a model.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EntryError {
+    /// It names no function.
+    #[error("the operation has no `f`")]
+    NoFunction,
+    /// It names one that the model lacks.
+    #[error("the model `{model}` has no function `{function:.40}`")]
+    UnknownFunction {
+        /// The model's name.
+        model: &'static str,
+        /// As the entry has it.
+        function: String,
+    },
+    /// How its value differs from the form that its function takes.
+    #[error("{0}")]
+    Value(String),
+}
+
+impl From<&str> for EntryError {
+    fn from(why: &str) -> Self {
+        Self::Value(why.to_owned())
+    }
+}
+
 /// An operation in Jepsen's terms.
 #[derive(Clone, Debug, Default)]
 pub struct Entry<'a> {
@@ -270,14 +295,14 @@ impl History {
     ///
     /// # Errors
     /// If the model has no such function, or the value does not have the function's form.
-    pub fn push(&mut self, entry: &Entry<'_>) -> Result<(), String> {
+    pub fn push(&mut self, entry: &Entry<'_>) -> Result<(), EntryError> {
         let action = self.model.decode(entry, &mut self.symbols)?;
         let action = action.ok_or_else(|| match entry.function {
-            "" => "the operation has no `f`".to_owned(),
-            function => format!(
-                "the model `{}` has no function `{function:.40}`",
-                self.model.kind().name
-            ),
+            "" => EntryError::NoFunction,
+            function => EntryError::UnknownFunction {
+                model: self.model.kind().name,
+                function: function.to_owned(),
+            },
         })?;
         self.operations.push(Operation {
             id: entry.id,
@@ -400,19 +425,19 @@ impl History {
 }
 
 /// Decodes one element of a set, a queue or a list.
-pub(crate) fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, String> {
+pub(crate) fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, EntryError> {
     match symbols.intern(value) {
-        Symbol::NIL => Err("an element must not be nil or empty".to_owned()),
+        Symbol::NIL => Err("an element must not be nil or empty".into()),
         symbol => Ok(symbol),
     }
 }
 
 /// Decodes the elements that a read returned. Null is the empty list.
-pub(crate) fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
+pub(crate) fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, EntryError> {
     match value {
         Value::Null => Ok(Box::default()),
         Value::Array(elements) => Ok(elements.iter().map(|element| symbols.intern(element)).collect()),
-        _ => Err("a read must return a list of elements".to_owned()),
+        _ => Err("a read must return a list of elements".into()),
     }
 }
 

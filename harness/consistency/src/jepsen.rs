@@ -283,18 +283,20 @@ impl<'a> Reader<'a> {
         if event.is_final.is_some() {
             self.with_explicit_final.push(history.operations.len());
         }
-        history.push(&Entry {
-            id: event.index.unwrap_or(invocation.position as u64),
-            client: event.client.or(event.process),
-            start: invocation.start,
-            end,
-            outcome: if is_uninformative { Outcome::Fail } else { outcome },
-            function: &event.function,
-            key: event.key,
-            value: event.value,
-            // Tally's exports mark their final reads. In other files, `keep_last_final` picks them later.
-            is_final: event.is_final.unwrap_or(may_be_final && origin.is_none()),
-        })
+        history
+            .push(&Entry {
+                id: event.index.unwrap_or(invocation.position as u64),
+                client: event.client.or(event.process),
+                start: invocation.start,
+                end,
+                outcome: if is_uninformative { Outcome::Fail } else { outcome },
+                function: &event.function,
+                key: event.key,
+                value: event.value,
+                // Tally's exports mark their final reads. In other files, `keep_last_final` picks them later.
+                is_final: event.is_final.unwrap_or(may_be_final && origin.is_none()),
+            })
+            .map_err(|error| error.to_string())
     }
 }
 

@@ -44,7 +44,7 @@ pub use call::{Call, Ended, Reply};
 pub use exposure::{Exposure, Situation};
 pub use function::{Function, Returns};
 pub use generator::{Draw, Generator, Moment, Offered, Refusal, Workload};
-pub use history::{Entry, History, Operation, Outcome};
+pub use history::{Entry, EntryError, History, Operation, Outcome};
 pub use model::{Delivery, Isolation, Kind, Model, Promises};
 pub use report::{Anomaly, Class, Dependency, Report, Undecided, Violation};
 pub use timeline::{Timeline, Window};

@@ -11,6 +11,7 @@ use crate::call::Call;
 use crate::exposure::Exposure;
 use crate::function::Function;
 use crate::generator::{Generator, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Numeric, Operation};
 use crate::report::{Class, Report};
 use crate::symbol::Symbols;
@@ -41,7 +42,7 @@ pub trait Model {
     ///
     /// # Errors
     /// If the value does not have the function's form.
-    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String>;
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, EntryError>;
 
     /// Jepsen's value of an operation that it has decoded into numbers.
     fn encode(&self, operation: &Numeric) -> Value {

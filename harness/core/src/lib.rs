@@ -41,6 +41,7 @@ mod schedule;
 mod selector;
 mod spans;
 mod successor;
+mod unready;
 
 pub use capability::{Built, Capabilities, Capability, Injector};
 pub use context::{Context, Silent};
@@ -58,3 +59,4 @@ pub use schedule::{FaultSpec, Phase, run_faults};
 pub use selector::{Pick, Selector};
 pub use spans::FaultSpans;
 pub use tally_base::{HoldKind, Holds};
+pub use unready::Unready;

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use tally_clients::{Endpoint, Options, Routing};
 use tally_config::{Service, Url};
 use tally_core::Context as _;
+use tally_core::Unready;
 use tally_request::Scope;
 use tally_supervisor::poll_until;
 use tally_trial::{Trial, TrialError};
@@ -199,7 +200,7 @@ impl<'a> ServiceClient<'a> {
     }
 
     /// Probes the service, or each of its nodes.
-    fn probe_once(&self) -> Result<(), String> {
+    fn probe_once(&self) -> Result<(), Unready> {
         if self.nodes.targets().is_empty() {
             return self.probe.ask();
         }
@@ -212,7 +213,7 @@ impl<'a> ServiceClient<'a> {
             };
             self.probe
                 .ask_node(&endpoint)
-                .map_err(|why| format!("{}: {why}", node.name))
+                .map_err(|why| Unready(format!("{}: {why}", node.name)))
         })
     }
 
@@ -220,7 +221,7 @@ impl<'a> ServiceClient<'a> {
     ///
     /// # Errors
     /// The number of tries, and the last reason.
-    pub fn probe_until_ready(&self, timeout: Duration) -> Result<(), (u32, String)> {
+    pub fn probe_until_ready(&self, timeout: Duration) -> Result<(), (u32, Unready)> {
         let until = Instant::now() + timeout;
         let give_up = || Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile();
 

@@ -122,7 +122,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
     let listens = |_: &State| {
         TcpStream::connect((Ipv4Addr::LOCALHOST, *port))
             .map(drop)
-            .map_err(|error| error.to_string())
+            .map_err(|error| tally_core::Unready(error.to_string()))
     };
     let is_cancelled = || false;
     host.until_ready(service.ready_timeout, &listens, &is_cancelled)

@@ -416,7 +416,7 @@ fn examine(
         apply_checks(&load.checks, decoded, values)?;
         require_data()
     });
-    examined.unwrap_or_else(|why| Err(Objection::Undecided(why)))
+    examined.unwrap_or_else(|why| Err(Objection::Undecided(why.0)))
 }
 
 /// The first check that fails; otherwise the first that cannot be evaluated.

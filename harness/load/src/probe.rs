@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use tally_clients::{Endpoint, Options, Response};
 use tally_config::{Experiment, Service, Url};
+use tally_core::Unready;
 use tally_request::{Request, Scope};
 
 use crate::protocol::{self, PreparedRequest, grpc};
@@ -131,14 +132,14 @@ impl Probe {
     ///
     /// # Errors
     /// Why it is not ready.
-    pub fn ask_at(&self, address: SocketAddr) -> Result<(), String> {
+    pub fn ask_at(&self, address: SocketAddr) -> Result<(), Unready> {
         self.ask_node(&Endpoint {
             address,
             ..self.endpoints[0].clone()
         })
     }
 
-    pub(crate) fn ask_node(&self, node: &Endpoint) -> Result<(), String> {
+    pub(crate) fn ask_node(&self, node: &Endpoint) -> Result<(), Unready> {
         self.check_ready(&self.fetch(node)?)
     }
 
@@ -146,7 +147,7 @@ impl Probe {
     ///
     /// # Errors
     /// Why it is not ready.
-    pub fn ask(&self) -> Result<(), String> {
+    pub fn ask(&self) -> Result<(), Unready> {
         let chosen = self.chosen.get();
         // Once addresses are chosen for the load, only those are probed.
         let is_candidate = |endpoint: &&Endpoint| {
@@ -163,10 +164,10 @@ impl Probe {
                         .get_or_init(|| self.with_other_ready_addresses(endpoint));
                     return Ok(());
                 }
-                Err(error) => errors.push(error),
+                Err(Unready(why)) => errors.push(why),
             }
         }
-        Err(errors.join("; "))
+        Err(Unready(errors.join("; ")))
     }
 
     /// Whether the service is ready, and gives no server error. The default probe alone accepts a proxy's 502.
@@ -207,11 +208,11 @@ impl Probe {
         }
     }
 
-    fn fetch(&self, endpoint: &Endpoint) -> Result<Response, String> {
+    fn fetch(&self, endpoint: &Endpoint) -> Result<Response, Unready> {
         let send = |request: &PreparedRequest| {
             let response = request.fetch(endpoint, "ready", self.timeout);
             self.has_responded.store(response.is_ok(), Ordering::Relaxed);
-            response.map_err(|error| error.to_string())
+            response.map_err(|error| Unready(error.to_string()))
         };
 
         let response = send(&self.request)?;
@@ -222,7 +223,7 @@ impl Probe {
     }
 
     /// Whether a response shows that the service is ready; if not, why.
-    fn check_ready(&self, response: &Response) -> Result<(), String> {
+    fn check_ready(&self, response: &Response) -> Result<(), Unready> {
         if self.is_default && matches!(response.status(), 502..=504) {
             self.was_unavailable.store(true, Ordering::Relaxed);
         }
@@ -235,5 +236,6 @@ impl Probe {
         self.request
             .protocol
             .is_ready(&self.request.bound, response, self.is_default)
+            .map_err(Unready)
     }
 }

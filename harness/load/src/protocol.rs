@@ -16,6 +16,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tally_clients::{CodecFactory, Endpoint, FetchError, Origin, Response, fetch};
 use tally_config::{Scheme, Service};
+use tally_core::Unready;
+use tally_request::Undecodable;
 use tally_request::{
     BoundCheck, BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
 };
@@ -93,7 +95,7 @@ pub(crate) trait Protocol: Debug + Sync {
         inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let headers: &Headers<'_> = &|name| response.header(name);
-        let body = || response.body().map_err(|error| error.to_string());
+        let body = || response.body().map_err(|error| Undecodable(error.to_string()));
         let parsed = || response.parsed();
         let mut view = ResponseView::on_demand(response.status(), headers, &body, took).sharing(&parsed);
         // The size of a discarded body is that of its content only if it was not compressed.
@@ -277,9 +279,11 @@ impl PreparedRequest {
     ///
     /// # Errors
     /// What it is instead.
-    pub fn require_success(&self, response: &Response) -> Result<(), String> {
+    pub fn require_success(&self, response: &Response) -> Result<(), Unready> {
         // A custom readiness probe is judged by the same rule.
-        self.protocol.is_ready(&self.bound, response, false)
+        self.protocol
+            .is_ready(&self.bound, response, false)
+            .map_err(Unready)
     }
 
     /// Calls `inspect` on the response, as checks see it.
@@ -291,12 +295,13 @@ impl PreparedRequest {
         response: &Response,
         took: Duration,
         inspect: impl Fn(&ResponseView<'_>) -> T,
-    ) -> Result<T, String> {
+    ) -> Result<T, Undecodable> {
         let mut result = None;
         self.protocol
             .decode(&self.bound, response, took, &mut |decoded| {
                 result = Some(inspect(decoded));
-            })?;
-        result.ok_or_else(|| "the response cannot be decoded".to_owned())
+            })
+            .map_err(Undecodable)?;
+        result.ok_or_else(|| Undecodable("the response cannot be decoded".to_owned()))
     }
 }

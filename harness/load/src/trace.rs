@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Response};
 use tally_history::{Cause, Completion};
+use tally_request::Undecodable;
 use tally_request::{BoundCheck, CheckOutcome, Values};
 use tally_secrets::{is_credential_header, is_key_name, is_recordable_header, quote, redact, with_issued};
 
@@ -185,7 +186,9 @@ impl Entry {
             use CheckOutcome::{Failed, Gone, NotJson, Passed, Undecided};
             let why = match request.decode(response?, took, |view| check.judge(view, values)) {
                 Ok(Passed) => None,
-                Ok(Gone(why) | Failed(why) | NotJson(why) | Undecided(why)) | Err(why) => Some(why),
+                Ok(Gone(why) | Failed(why) | NotJson(why) | Undecided(why)) | Err(Undecodable(why)) => {
+                    Some(why)
+                }
             };
             Some((check.text().to_owned(), why))
         };
@@ -198,7 +201,7 @@ impl Entry {
                 Message::new(
                     request.protocol.status(response).to_string(),
                     [],
-                    body.unwrap_or_else(|why| why).as_bytes(),
+                    body.unwrap_or_else(|why| why.0).as_bytes(),
                 )
             });
             (Message::new(request.transcript(values), [], &[]), response)

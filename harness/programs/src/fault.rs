@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
+use tally_core::Unready;
 use tally_core::{DiskFault, Fault, FaultError, HoldKind, Injection, Moment, PowerLoss, ProcessFault, Stop};
 use tally_history::{Aftermath, Effect};
 
@@ -125,7 +126,7 @@ pub struct ProgramFault<'a> {
     programs: &'a Programs,
     injection: Injection<'a>,
     action: Action,
-    check_ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
+    check_ready: &'a (dyn Fn(&State) -> Result<(), Unready> + Sync),
     ready_timeout: Duration,
     /// The current victims.
     victims: Vec<Victim>,
@@ -152,7 +153,7 @@ impl<'a> ProgramFault<'a> {
         programs: &'a Programs,
         action: impl Into<Action>,
         injection: Injection<'a>,
-        check_ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
+        check_ready: &'a (dyn Fn(&State) -> Result<(), Unready> + Sync),
     ) -> Self {
         Self {
             programs,

@@ -13,6 +13,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use tally_core::Holds;
+use tally_core::Unready;
 use tally_supervisor::{Process, child};
 
 pub use state::{Left, NotReady, Phase, State};
@@ -341,7 +342,7 @@ impl Programs {
     pub fn until_ready(
         &self,
         limit: Duration,
-        ready: &dyn Fn(&State) -> Result<(), String>,
+        ready: &dyn Fn(&State) -> Result<(), Unready>,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<(), NotReady> {
         let deadline = Instant::now() + limit;
@@ -442,7 +443,7 @@ impl Programs {
         index: usize,
         deadline: &dyn Fn() -> Instant,
         is_cancelled: &dyn Fn() -> bool,
-        ready: &dyn Fn(&State) -> Result<(), String>,
+        ready: &dyn Fn(&State) -> Result<(), Unready>,
     ) -> Result<(), NotReady> {
         let instance = &self.instances[index];
         let crashed = |view: &View| instance.crash(view);
@@ -466,7 +467,7 @@ impl Programs {
             if let Some(crash) = self.shared.wait(index, pause, crashed) {
                 return Err(NotReady::Ended(crash));
             }
-            let Err(reason) = answer else {
+            let Err(Unready(reason)) = answer else {
                 self.tell_disk(index, Instruction::Ready(self.view(index).starts));
                 return Ok(());
             };
@@ -488,8 +489,8 @@ impl Programs {
         &self,
         index: usize,
         view: &View,
-        ready: &dyn Fn(&State) -> Result<(), String>,
-    ) -> Result<(), String> {
+        ready: &dyn Fn(&State) -> Result<(), Unready>,
+    ) -> Result<(), Unready> {
         let program = &self.instances[index].program;
         let awaits_power_loss = program.power.hits_startup() && view.kills == 0 && view.power.misses == 0;
         if !awaits_power_loss {
@@ -499,7 +500,8 @@ impl Programs {
             // A driver starts only with its first operation.
             let _too_early = ready(&self.state(index, &[]));
         }
-        Err("its fault still waits for its call; `ready_timeout` must be longer than `within`".to_owned())
+        let why = "its fault still waits for its call; `ready_timeout` must be longer than `within`";
+        Err(Unready(why.to_owned()))
     }
 
     /// Ends all of them: SIGTERM to all that each started, and after [`GRACE`](crate::GRACE) SIGKILL.

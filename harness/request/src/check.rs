@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::Status;
 use crate::cell::Cell;
 use crate::command::Syntax;
+use crate::error::EvaluationError;
 use crate::error::ParseError;
 use crate::number::Number;
 use crate::path::Path;
@@ -269,7 +270,11 @@ impl BoundCheck {
     ///
     /// # Errors
     /// If it cannot be evaluated, or is something else.
-    pub fn sample(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
+    pub fn sample(
+        &self,
+        view: &ResponseView<'_>,
+        values: &Values<'_>,
+    ) -> Result<Option<f64>, EvaluationError> {
         evaluate::sample(&self.root, view, values)
     }
 
@@ -360,7 +365,11 @@ impl BoundCheck {
     ///
     /// # Errors
     /// If the body is needed and cannot be decoded or is not JSON, or if a path has several matches.
-    pub fn extract(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<String>, String> {
+    pub fn extract(
+        &self,
+        view: &ResponseView<'_>,
+        values: &Values<'_>,
+    ) -> Result<Option<String>, EvaluationError> {
         let value = evaluate::extract(&self.root, view, values)?;
         Ok(value.map(|value| value.text().into_owned()))
     }
@@ -369,7 +378,11 @@ impl BoundCheck {
     ///
     /// # Errors
     /// As for [`Self::extract`].
-    pub fn capture(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<Cell>, String> {
+    pub fn capture(
+        &self,
+        view: &ResponseView<'_>,
+        values: &Values<'_>,
+    ) -> Result<Option<Cell>, EvaluationError> {
         evaluate::capture(&self.root, view, values)
     }
 
@@ -377,7 +390,11 @@ impl BoundCheck {
     ///
     /// # Errors
     /// If the body is needed and cannot be decoded or is not JSON.
-    pub fn extract_all(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<String, String> {
+    pub fn extract_all(
+        &self,
+        view: &ResponseView<'_>,
+        values: &Values<'_>,
+    ) -> Result<String, EvaluationError> {
         evaluate::extract_all(&self.root, view, values)
     }
 
@@ -389,13 +406,16 @@ impl BoundCheck {
         &self,
         view: &ResponseView<'_>,
         values: &Values<'_>,
-    ) -> Result<Option<f64>, String> {
+    ) -> Result<Option<f64>, EvaluationError> {
         let Some(value) = evaluate::extract(&self.root, view, values)? else {
             return Ok(None);
         };
         match value.number() {
             Some(number) => Ok(Some(number.to_f64())),
-            None => Err(format!("the count is {}, not a number", value.shown())),
+            None => Err(EvaluationError::NotNumber(format!(
+                "the count is {}, not a number",
+                value.shown()
+            ))),
         }
     }
 }

@@ -69,7 +69,7 @@ pub use check::{BoundCheck, Check, CheckOutcome, Clause, JsonField, Presence};
 pub use command::{Syntax, separate_lines};
 pub use cookies::CookieJar;
 pub use decode::url_decode;
-pub use error::ParseError;
+pub use error::{EvaluationError, MessageError, ParseError, Undecodable};
 pub use generated::{Draws, Generator, Random, TimeFormat};
 pub use location::{absolute_url, split_url};
 pub use number::canonical;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::charset::{self, BodyText};
+use crate::error::Undecodable;
 use crate::json::{Document, Json, ScanError, unquote_documents};
 use crate::schema::Call;
 use crate::scope::Values;
@@ -24,7 +25,7 @@ pub trait HasUrl {
 }
 
 /// Gives a body without chunks and decompressed, or why it cannot be decoded. It is called each time that the body is needed.
-pub type BodySource<'a> = dyn Fn() -> Result<&'a [u8], String> + 'a;
+pub type BodySource<'a> = dyn Fn() -> Result<&'a [u8], Undecodable> + 'a;
 
 /// The forms in which checks read a body. Each is computed on first use.
 #[derive(Debug, Default)]
@@ -215,7 +216,7 @@ impl<'a> ResponseView<'a> {
     fn decoded(&self) -> Result<&'a [u8], String> {
         match &self.body {
             Body::Given(body) => body.clone(),
-            Body::OnDemand(decode) => decode(),
+            Body::OnDemand(decode) => decode().map_err(|error| error.0),
         }
     }
 
@@ -299,7 +300,7 @@ impl<'a> ResponseView<'a> {
     fn body_as_json(&self) -> Result<Document, Unreadable> {
         let bytes = self.bytes()?;
         if let Some(call) = self.call {
-            let message = call.read(bytes).map_err(Unreadable::Undecided)?;
+            let message = call.read(bytes).map_err(|error| Unreadable::Undecided(error.0))?;
             return Ok(Document::parse(message.to_string())?);
         }
         // RFC 8259, section 8.1, lets a parser ignore a byte order mark.

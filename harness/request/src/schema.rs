@@ -18,6 +18,7 @@ use serde::de::DeserializeSeed as _;
 use serde_json::Value;
 use serde_path_to_error::{Deserializer, Path, Segment, Track};
 
+use crate::error::{MessageError, Undecodable};
 use crate::error::{ParseError, suggest};
 use crate::json::{exact_tree, has_widened_float, may_round};
 pub use limits::{SchemaLimit, SchemaSize};
@@ -269,7 +270,7 @@ impl Call {
     ///
     /// # Errors
     /// What is wrong with it, and in which field.
-    pub fn write(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
+    pub fn write(&self, json: &str, out: &mut Vec<u8>) -> Result<(), MessageError> {
         // `serde_json` may round a long number wrongly, so such a body takes a slower, exact route.
         let parsed = if may_round(json) {
             exact_tree(json).and_then(|tree| self.input.clone().deserialize(tree))
@@ -278,22 +279,24 @@ impl Call {
             let parsed = self.input.clone().deserialize(&mut reader);
             parsed.and_then(|message| reader.end().map(|()| message))
         };
-        let message = parsed.map_err(|error| self.explain(json, &error))?;
-        let length =
-            u32::try_from(message.encoded_len()).map_err(|_| "it is longer than 4 GiB".to_owned())?;
+        let message = parsed.map_err(|error| MessageError::Invalid(self.explain(json, &error)))?;
+        let length = u32::try_from(message.encoded_len()).map_err(|_| MessageError::TooLong)?;
         out.push(UNCOMPRESSED);
         out.extend_from_slice(&length.to_be_bytes());
-        message
-            .encode(out)
-            .map_err(|_| "it does not fit into memory".to_owned())
+        message.encode(out).map_err(|_| MessageError::OutOfMemory)
     }
 
     /// Decodes a response's message to JSON. Fields without presence are always included, as in other clients that check responses.
     ///
     /// # Errors
     /// If it is no message of that type.
-    pub fn read(&self, message: &[u8]) -> Result<Value, String> {
-        let invalid = |why: String| format!("the response is not a `{}`: {why}", self.output.full_name());
+    pub fn read(&self, message: &[u8]) -> Result<Value, Undecodable> {
+        let invalid = |why: String| {
+            Undecodable(format!(
+                "the response is not a `{}`: {why}",
+                self.output.full_name()
+            ))
+        };
         let message = DynamicMessage::decode(self.output.clone(), message);
         let mut message = message.map_err(|error| invalid(error.to_string()))?;
         any::repack_unknown(&mut message);

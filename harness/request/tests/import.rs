@@ -36,7 +36,7 @@ fn shown(imported: &Imported) -> Vec<String> {
 fn read(text: &str) -> Result<Imported, String> {
     let file = |name: &str| {
         let known = (name == "order.json").then(|| "{\r\n\"a\": 1}\n".to_owned());
-        known.ok_or_else(|| format!("`{name}` is not there"))
+        known.ok_or_else(|| format!("`{name}` is not there").into())
     };
     curl(text, &file).map_err(|error| format!("{}|{error}", &text[error.start..error.end]))
 }
@@ -665,7 +665,7 @@ fn a_generated_value_becomes_a_variable_under_any_name() {
     let command = r#"curl 'http://h/hook/T4kq9Zr2Lm8x/3f2b8c1e?state=Wd9Fs2Hq7n&page=2' -H 'X-Door: Gv3Nc6Yb1x' \
         -H 'X-Request-Id: 9d4a4e6b8a7c' -H 'Content-Type: application/json' \
         -d '{"user":"ann42@example.com","recovery":"q7Zr4Lm9Xc2V","codes":["Jm2Rz7Lk4w","Hd3Wf6Tg1Y"],"db":"postgres://a:hunter2000@db/x"}'"#;
-    let imported = curl(command, &|_| Err(String::new())).unwrap();
+    let imported = curl(command, &|_| Err("no file".into())).unwrap();
     let values: Vec<&str> = imported
         .secrets
         .iter()

@@ -1,5 +1,9 @@
 //! Rules about one file at a time.
 
+use std::sync::LazyLock;
+
+use regex::Regex;
+
 use super::File;
 
 /// A rule, its reason, and a file that violates it.
@@ -66,6 +70,15 @@ pub(crate) const RULES: &[Rule] = &[
         reason: "each write of its own is a way for a secret to get out: use `tally_secrets::gate`, `Output` or the run's writer",
         violations: super::gate::writes_around_the_gate,
         planted: ("harness/runner/src/x.rs", "//! x\nstd::fs::write(path, text)?;\n"),
+    },
+    Rule {
+        name: "errors between crates have types",
+        reason: "a caller can tell types apart, and a text loses its cause: derive `thiserror::Error`",
+        violations: string_errors,
+        planted: (
+            "harness/load/src/x.rs",
+            "//! x\npub f~n f(\n    a: u8,\n) -> Result<(), String> {\n}\n",
+        ),
     },
     Rule {
         name: "logic is pure",
@@ -154,6 +167,23 @@ fn not_ascii(file: &File) -> Vec<String> {
     let lines = file.text.lines().enumerate().filter(|(_, line)| !line.is_ascii());
     lines
         .map(|(index, line)| format!("{}:{}: {}", file.path, index + 1, line.trim()))
+        .collect()
+}
+
+/// Public functions, aliases and methods of public traits that fail with a `String`.
+fn string_errors(file: &File) -> Vec<String> {
+    static ITEM: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"(?ms)^ *pub (const |async )?(fn|type) [^{;]*|^pub trait .*?^\}").unwrap()
+    });
+    static FAILS: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"Result<[^{;=]*, \(?String\)?>[^>]").unwrap());
+    if !file.is_rust() || !file.path.contains("/src/") {
+        return Vec::new();
+    }
+    let items = ITEM.find_iter(&file.text);
+    items
+        .filter(|item| FAILS.is_match(&format!("{} ", item.as_str())))
+        .map(|item| format!("{}:{}", file.path, file.text[..item.start()].lines().count() + 1))
         .collect()
 }
 

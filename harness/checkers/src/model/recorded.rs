@@ -245,7 +245,7 @@ fn push(
 
     if done.may_repeat {
         for _ in 1..done.attempts {
-            history.push(&entry)?;
+            history.push(&entry).map_err(|error| error.to_string())?;
         }
     }
 
@@ -259,5 +259,5 @@ fn push(
         None if done.outcome == Outcome::Fail => entry.outcome = ModelOutcome::Fail,
         None => {}
     }
-    history.push(&entry)
+    history.push(&entry).map_err(|error| error.to_string())
 }

@@ -1,5 +1,6 @@
 //! The order of the claims on a role, as the replies to the probes change.
 
+use crate::ExecError;
 use tally_request::Scope;
 
 use super::*;
@@ -34,11 +35,11 @@ impl Nodes for Replies {
         _: &[String],
         _: Duration,
         _: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String> {
+    ) -> Result<CommandOutput, ExecError> {
         match self.0.lock().unwrap().as_bytes()[node] {
             b'L' => Ok(CommandOutput::Success(String::new())),
             b'f' => Ok(CommandOutput::Failure("it follows".to_owned())),
-            _ => Err("it timed out".to_owned()),
+            _ => Err("it timed out".into()),
         }
     }
 }

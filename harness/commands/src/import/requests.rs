@@ -255,7 +255,9 @@ fn convert_source(args: &Import, source: &str, is_har: bool) -> Result<Converted
             let text = body_text(&bytes).map(str::to_owned);
             text.ok_or_else(|| format!("`{}` is not text", name.escape_debug()))
         });
-        text.map_err(|why| format!("{why} (an experiment can send a large or binary file with `body_file`)"))
+        text.map_err(|why| {
+            format!("{why} (an experiment can send a large or binary file with `body_file`)").into()
+        })
     };
     // Windows line ends would become part of quoted bodies. A HAR file may be too large to copy.
     let source = if is_har {

@@ -13,6 +13,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::{CONCURRENCY_REMEDY, Exposure};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, MicroOp, Operation, Outcome, element, list};
 use crate::keys::Collections;
 use crate::model::{Isolation, Kind, Model, Promises};
@@ -107,7 +108,7 @@ impl Model for Append {
         call.micro_ops(Value::from)
     }
 
-    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, EntryError> {
         // An entry that names no function counts as a transaction.
         if !matches!(entry.function, "txn" | "") {
             return Ok(None);
@@ -195,7 +196,7 @@ fn count_races(ops: &[&Operation]) -> u64 {
     races
 }
 
-fn decode_step(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
+fn decode_step(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, EntryError> {
     match step.as_array().map(Vec::as_slice) {
         Some([function, key, value]) if function == "append" => {
             Ok(MicroOp::Append(symbols.intern(key), element(symbols, value)?))
@@ -203,7 +204,7 @@ fn decode_step(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
         Some([function, key, value]) if function == "r" => {
             Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?))
         }
-        _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".to_owned()),
+        _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".into()),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::{CONCURRENCY_REMEDY, Exposure, races};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Numeric, Operation, Outcome, integer};
 use crate::model::{Kind, Model};
 use crate::report::{Anomaly, Class, Report};
@@ -107,7 +108,7 @@ impl Model for Bank {
         }
     }
 
-    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, EntryError> {
         let Some(function) = KIND.function(entry.function) else {
             return Ok(None);
         };
@@ -127,11 +128,11 @@ impl Model for Bank {
             let names = fields(function.name);
             let numbers: Option<_> = names.iter().map(|name| integer(&entry.value[name])).collect();
             numbers.ok_or_else(|| {
-                format!(
+                EntryError::Value(format!(
                     "the value of `{}` must be a map with the integers `{}`",
                     function.name,
                     names.join("`, `")
-                )
+                ))
             })?
         };
         Ok(Some(Action::numeric(function, numbers)))

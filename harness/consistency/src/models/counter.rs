@@ -10,6 +10,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::{CONCURRENCY_REMEDY, Exposure, races};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Operation, Outcome, integer};
 use crate::keys::Keys;
 use crate::model::{Kind, Model, Promises};
@@ -69,7 +70,7 @@ impl Model for Counter {
         (call.function == ADD).then_some(call.value).into()
     }
 
-    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, EntryError> {
         let number = || integer(&entry.value).ok_or("the value of a counter's operation must be an integer");
         Ok(Some(match entry.function {
             "add" => Action::numeric(ADD, vec![number()?]),

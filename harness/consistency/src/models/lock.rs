@@ -15,6 +15,7 @@ use crate::call::{Call, Ended};
 use crate::exposure::{CONCURRENCY_REMEDY, Exposure};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Outcome};
 use crate::model::{Kind, Model, Promises};
 use crate::report::{Class, Report};
@@ -123,7 +124,7 @@ impl Model for Lock {
         }))
     }
 
-    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, EntryError> {
         let result = entry.result();
         Ok(Some(match entry.function {
             "acquire" if result.is_null() => Action::Acquire(None),

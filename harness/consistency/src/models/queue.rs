@@ -12,6 +12,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::{Exposure, LONGER_RUN_REMEDY};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Operation, element, list};
 use crate::keys::Keys;
 use crate::model::{Delivery, Kind, Model, Promises};
@@ -99,7 +100,7 @@ impl Model for Queue {
         }))
     }
 
-    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, EntryError> {
         Ok(match entry.function {
             "enqueue" => Some(Action::Enqueue(element(symbols, &entry.value)?)),
             "dequeue" => Some(Action::Dequeue(symbols.intern(entry.result()))),

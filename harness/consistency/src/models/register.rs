@@ -18,6 +18,7 @@ use crate::call::{Call, Ended};
 use crate::exposure::Exposure;
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Operation, Outcome};
 use crate::keys::Keys;
 use crate::model::{Kind, Model};
@@ -104,7 +105,7 @@ impl Model for Register {
         }
     }
 
-    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, EntryError> {
         Ok(Some(match entry.function {
             "read" | "get" => Action::Read(symbols.intern(entry.result())),
             "write" | "put" => Action::Write(symbols.intern(&entry.value)),
@@ -112,7 +113,7 @@ impl Model for Register {
             "append" => Action::Concat(symbols.intern(&entry.value)),
             "cas" => match entry.value.as_array().map(Vec::as_slice) {
                 Some([expected, new]) => Action::Cas(symbols.intern(expected), symbols.intern(new)),
-                _ => return Err("the value of `cas` must be `[expected new]`".to_owned()),
+                _ => return Err("the value of `cas` must be `[expected new]`".into()),
             },
             _ => return Ok(None),
         }))

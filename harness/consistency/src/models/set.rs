@@ -12,6 +12,7 @@ use crate::call::{Call, Ended, Reply};
 use crate::exposure::Exposure;
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::EntryError;
 use crate::history::{Action, Entry, History, Outcome, element, list};
 use crate::keys::Collections;
 use crate::model::{Kind, Model, Promises};
@@ -68,7 +69,7 @@ impl Model for Set {
         }))
     }
 
-    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, EntryError> {
         Ok(match entry.function {
             "add" => Some(Action::Add(element(symbols, &entry.value)?)),
             "read" => Some(Action::ReadSet(list(symbols, entry.result())?)),

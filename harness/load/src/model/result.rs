@@ -116,10 +116,12 @@ pub(super) fn reply(
     if model.extractors[model.index(&parts[0])].applied.is_none() {
         request.require_data(response)?;
     }
-    let reply = request.decode(response, Duration::ZERO, |view| match &parts[..] {
-        [only] => single_reply(model, only, n, view),
-        parts => transaction_reply(model, parts, n, view),
-    })?;
+    let reply = request
+        .decode(response, Duration::ZERO, |view| match &parts[..] {
+            [only] => single_reply(model, only, n, view),
+            parts => transaction_reply(model, parts, n, view),
+        })
+        .map_err(|error| error.to_string())?;
     reply.map(Some)
 }
 
@@ -142,9 +144,12 @@ fn is_named_refusal(
     if applied.rules_out(status) {
         return Ok(true);
     }
-    let outcome = model.request(call).decode(response, Duration::ZERO, |view| {
-        model.with_values(call, n, |values| applied.judge(view, values))
-    })?;
+    let outcome = model
+        .request(call)
+        .decode(response, Duration::ZERO, |view| {
+            model.with_values(call, n, |values| applied.judge(view, values))
+        })
+        .map_err(|error| error.to_string())?;
     match outcome {
         CheckOutcome::Gone(_) | CheckOutcome::Failed(_) => Ok(true),
         CheckOutcome::Passed => Err(format!("`applied` holds, but the status is {status}")),
@@ -178,7 +183,8 @@ fn single_reply(
             .value
             .as_ref()
             .map(|value| value.extract_all(view, values))
-            .transpose()?;
+            .transpose()
+            .map_err(|error| error.to_string())?;
         match (&text, returns) {
             (None, _) => {}
             (Some(text), Returns::Steps) => reply.reads = completed_steps(call, text)?,
@@ -202,7 +208,8 @@ fn single_reply(
         if let Some(capture) = &extractors.capture {
             reply.captured = Some(
                 capture
-                    .extract(view, values)?
+                    .extract(view, values)
+                    .map_err(|error| error.to_string())?
                     .ok_or("the response has nothing to capture")?,
             );
         }

@@ -92,13 +92,14 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
 
     let judge = |took| {
         let judged = request.decode(response, took, |decoded| {
-            let count = check
-                .count
-                .as_ref()
-                .map(|count| count.extract_number(decoded, values));
+            let count = check.count.as_ref().map(|count| {
+                count
+                    .extract_number(decoded, values)
+                    .map_err(|error| error.to_string())
+            });
             combine_with_count(judge_read_back(check, decoded, values), count)
         });
-        judged.unwrap_or_else(|why| (Found::Unknown, why))
+        judged.unwrap_or_else(|why| (Found::Unknown, why.0))
     };
     match judge(Duration::from_nanos(exchange.sent.service_ns())) {
         (Found::Gone | Found::Changed, _) if let Err(why) = request.require_data(response) => {

@@ -69,14 +69,19 @@ impl PreparedRequest {
             return Ok(status);
         };
 
-        match self.decode(response, Duration::ZERO, |view| {
-            condition.judge(view, &Values::NONE)
-        })? {
+        match self
+            .decode(response, Duration::ZERO, |view| {
+                condition.judge(view, &Values::NONE)
+            })
+            .map_err(|error| error.to_string())?
+        {
             CheckOutcome::Passed => Ok(BODY_ERROR),
             CheckOutcome::Undecided(why) => Err(format!("`error`: {why}")),
             // An error page is no proof that there was no error.
             CheckOutcome::NotJson(why)
-                if self.decode(response, Duration::ZERO, |view| !view.text().is_empty())? =>
+                if self
+                    .decode(response, Duration::ZERO, |view| !view.text().is_empty())
+                    .map_err(|error| error.to_string())? =>
             {
                 Err(format!("`error`: {why}"))
             }

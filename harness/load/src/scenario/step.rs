@@ -299,7 +299,9 @@ impl<'a> Steps<'a> {
             && let Some(response) = &exchange.response
         {
             let (request, values) = self.request_and_final_values(index, session, exchange);
-            return request.decode(response, took, |view| inspect(view, &values));
+            return request
+                .decode(response, took, |view| inspect(view, &values))
+                .map_err(|why| why.0);
         }
         let headers: &Headers<'_> = &|_| None;
         Ok(inspect(
@@ -470,8 +472,8 @@ impl<'a> Steps<'a> {
         }
 
         let evaluate = || {
-            self.with_response(session, latest, |view, values| from.sample(view, values))
-                .flatten()
+            self.with_response(session, latest, |view, values| from.sample(view, values))?
+                .map_err(|error| error.to_string())
         };
         let value = match evaluate() {
             // Evaluated again, so that the user's credentials are masked in the error.
@@ -644,7 +646,10 @@ impl<'a> Steps<'a> {
             response,
             Duration::from_nanos(exchange.sent.response_ns()),
             |view| {
-                let capture = |(_, from): &(usize, BoundCheck)| match from.capture(view, values)? {
+                let capture = |(_, from): &(usize, BoundCheck)| match from
+                    .capture(view, values)
+                    .map_err(|error| error.to_string())?
+                {
                     Some(value) if value.text().len() > MAX_CAPTURE_BYTES => {
                         Err("the value is larger than 1 MiB".to_owned())
                     }
@@ -653,7 +658,7 @@ impl<'a> Steps<'a> {
                 step.captures.iter().map(capture).collect()
             },
         );
-        let mut captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why)]);
+        let mut captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why.0)]);
         let origin = exchange.sent.origin.map(usize::from);
         let was_led_elsewhere = origin.is_some() && origin != step.origin;
         if was_led_elsewhere && let Some(base) = request.bound.url(values, response.redirect_target()) {

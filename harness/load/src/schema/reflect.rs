@@ -164,7 +164,9 @@ impl Reflection<'_> {
                 why.into()
             });
         }
-        let json = request.decode(&response, self.scope.timeout, |decoded| decoded.json().cloned())?;
+        let json = request
+            .decode(&response, self.scope.timeout, |decoded| decoded.json().cloned())
+            .map_err(|why| why.0)?;
         let json = json.ok_or_else(|| "its response cannot be read".to_owned())?;
         match json
             .pointer("/errorResponse/errorMessage")

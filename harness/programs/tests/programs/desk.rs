@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use tally_core::Unready;
 use tally_core::{Pick, Selector};
 use tally_programs::{Program, Programs, State};
 
@@ -51,7 +52,7 @@ pub(crate) fn start(programs: &[Program], folder: &Path) -> Programs {
 pub(crate) fn started(script: &str, folder: &Path) -> Programs {
     let programs = start(&[shell("store", script, folder)], folder);
     programs
-        .until_ready(LONG, &|_| numbers(folder).map(|_| ()), &|| false)
+        .until_ready(LONG, &|_| numbers(folder).map(drop).map_err(Unready), &|| false)
         .unwrap();
     programs
 }
@@ -91,8 +92,8 @@ pub(crate) fn fetch(port: u16, name: &str) -> Result<String, String> {
 }
 
 /// An instance is ready when it serves the file `page`.
-pub(crate) fn serves(state: &State) -> Result<(), String> {
-    fetch(state.port.unwrap(), "page").map(|_| ())
+pub(crate) fn serves(state: &State) -> Result<(), Unready> {
+    fetch(state.port.unwrap(), "page").map(drop).map_err(Unready)
 }
 
 /// Whether a process is there and has not ended.

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use tally_core::Unready;
 use tally_core::{Fault, FaultError, Injection, Pick, ProcessFault, Selector, Silent, Stop, StopSignal};
 use tally_history::FaultRecord;
 use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
@@ -14,7 +15,7 @@ use super::desk::{LONG, fetch, is_alive, numbers, one, serves, shell, start, sta
 fn kill(
     programs: &Programs,
     victims: &Selector,
-    ready: &(dyn Fn(&State) -> Result<(), String> + Sync),
+    ready: &(dyn Fn(&State) -> Result<(), Unready> + Sync),
 ) -> FaultRecord {
     let begun = Instant::now();
     let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
@@ -102,7 +103,7 @@ pub(crate) fn a_pause_that_something_else_ends_is_not_confirmed() {
     for is_woken in [true, false] {
         let folder = tempdir().unwrap();
         let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-        let ready = |_: &State| Ok::<(), String>(());
+        let ready = |_: &State| Ok::<(), Unready>(());
         // The trial counts as cancelled, so the pause ends as soon as its end is awaited.
         let (store, cx) = (one("store"), Silent(|| 0, || true));
         let injection = Injection::new("freeze", &store, Duration::from_hours(1), &cx);
@@ -129,7 +130,7 @@ pub(crate) fn a_pause_that_something_else_ends_is_not_confirmed() {
 pub(crate) fn a_kill_does_not_take_another_end_as_its_effect() {
     let folder = tempdir().unwrap();
     let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let injection = Injection::new("overlapping", &store, LONG, &cx);
     let [mut crash, mut limit] = [ProcessFault::Kill, ProcessFault::LimitMemory(1)]
@@ -178,7 +179,7 @@ pub(crate) fn whoever_leaves_the_session_dies_too() {
     let family = numbers(folder.path()).unwrap();
     assert!(family.len() == 3 && family.iter().all(|process| is_alive(*process)));
     std::fs::remove_file(folder.path().join("ready")).unwrap();
-    let ready = |_: &State| numbers(folder.path()).map(|_| ());
+    let ready = |_: &State| numbers(folder.path()).map(drop).map_err(Unready);
     let record = kill(&programs, &one("store"), &ready);
     assert_eq!(record.problem, None);
     assert!(!family.iter().any(|process| is_alive(*process)));
@@ -223,7 +224,7 @@ pub(crate) fn a_kill_prefers_a_victim_that_is_not_paused() {
     let folder = tempdir().unwrap();
     let both = ["paused", "running"].map(|name| shell(name, "exec sleep 1000", folder.path()));
     let programs = start(&both, folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (paused, cx) = (one("paused"), Silent(|| 0, || false));
     let injection = Injection::new("pause", &paused, Duration::from_hours(1), &cx);
     let mut fault = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
@@ -248,7 +249,7 @@ pub(crate) fn a_second_fault_of_one_kind_is_refused_on_the_same_victim() {
         let folder = tempdir().unwrap();
         let both = ["store", "cache"].map(|name| shell(name, "exec sleep 1000", folder.path()));
         let programs = start(&both, folder.path());
-        let ready = |_: &State| Ok::<(), String>(());
+        let ready = |_: &State| Ok::<(), Unready>(());
         let (store, cache, cx) = (one("store"), one("cache"), Silent(|| 0, || false));
         let faults = [("first", &store), ("second", &store), ("elsewhere", &cache)];
         let [mut first, mut second, mut elsewhere] = faults.map(|(name, victims)| {
@@ -279,7 +280,7 @@ pub(crate) fn a_fault_waits_for_a_restart_that_is_due() {
     ] {
         let folder = tempdir().unwrap();
         let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-        let ready = |_: &State| Ok::<(), String>(());
+        let ready = |_: &State| Ok::<(), Unready>(());
         let (store, cx) = (one("store"), Silent(|| 0, || false));
         let injection = Injection::new("first", &store, downtime, &cx);
         let mut first = ProgramFault::new(&programs, ProcessFault::Kill, injection, &ready);
@@ -300,7 +301,7 @@ pub(crate) fn a_fault_waits_for_the_restart_after_a_kill_for_memory() {
     let script = "[ -e ready ] && exec sleep 1000; echo $$ > ready
         exec python3 -c \"held = b'x' * (64 << 20); import time; time.sleep(3600)\"";
     let programs = started(script, folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let [mut first, mut second] = ["first", "second"].map(|name| {
         let injection = Injection::new(name, &store, Duration::from_hours(1), &cx);
@@ -318,7 +319,7 @@ pub(crate) fn a_fault_waits_for_the_restart_after_a_kill_for_memory() {
 pub(crate) fn the_end_of_a_memory_fault_leaves_the_limit_of_the_next() {
     let folder = tempdir().unwrap();
     let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let begin = |name, kind: ProcessFault, planned: Duration| {
         let mut injection = Injection::new(name, &store, LONG, &cx);
@@ -346,7 +347,7 @@ pub(crate) fn a_pause_does_not_use_up_the_time_to_become_ready() {
         let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
         let probes = AtomicU32::new(0);
         let ready = |_: &State| match probes.fetch_add(1, Ordering::Relaxed) {
-            0 => Err("no answer".to_owned()),
+            0 => Err("no answer".into()),
             _ => Ok(()),
         };
         let (store, cx) = (one("store"), Silent(|| 0, || false));
@@ -388,7 +389,7 @@ pub(crate) fn a_memory_limit_that_is_healed_during_a_pause_kills_nothing() {
     let folder = tempdir().unwrap();
     let script = "mkfifo go; echo $$ > ready; read word < go; echo $word; exec sleep 1000";
     let programs = started(script, folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let injection = Injection::new("overlapping", &store, Duration::from_hours(1), &cx);
     let mut limit = ProgramFault::new(&programs, ProcessFault::LimitMemory(1), injection, &ready);
@@ -418,7 +419,7 @@ pub(crate) fn healing_a_fault_leaves_an_overlapping_one_in_effect() {
     let script = "echo $$ > ready; until [ -e go ]; do sleep 0.05; done
         exec python3 -c \"held = b'x' * (64 << 20); import time; time.sleep(3600)\"";
     let programs = started(script, folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let injection = Injection::new("overlapping", &store, LONG, &cx);
     let mut limit = ProgramFault::new(&programs, ProcessFault::LimitMemory(32 << 20), injection, &ready);
@@ -443,7 +444,7 @@ pub(crate) fn a_memory_fault_allows_for_a_longer_pause_or_kill() {
     for kind in [ProcessFault::Pause, ProcessFault::Kill] {
         let folder = tempdir().unwrap();
         let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-        let ready = |_: &State| Ok::<(), String>(());
+        let ready = |_: &State| Ok::<(), Unready>(());
         let begun = Instant::now();
         let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
         let store = one("store");
@@ -469,7 +470,7 @@ pub(crate) fn a_memory_fault_allows_for_a_longer_pause_or_kill() {
 pub(crate) fn a_stop_waits_for_the_end_of_a_pause() {
     let folder = tempdir().unwrap();
     let programs = started("echo $$ > ready; exec sleep 1000", folder.path());
-    let ready = |_: &State| Ok::<(), String>(());
+    let ready = |_: &State| Ok::<(), Unready>(());
     let begun = Instant::now();
     let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
     let (store, length) = (one("store"), Duration::from_secs(8));
@@ -501,7 +502,7 @@ pub(crate) fn who_does_not_come_back_is_reported() {
     let script =
         "if [ -e ready ]; then echo the lock is still there; exit 7; fi; echo $$ > ready; exec sleep 1000";
     let programs = started(script, folder.path());
-    let ready = |_: &State| Err("no answer".to_owned());
+    let ready = |_: &State| Err("no answer".into());
     let record = kill(&programs, &one("store"), &ready);
     assert!(record.effective.is_some() && record.healed.is_none());
     let problem = record.problem.unwrap();
@@ -520,7 +521,7 @@ pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
     let programs = started(script, folder.path());
     let ready = |state: &State| match state.phase {
         Phase::Running => Ok(()),
-        other => Err(other.name().to_owned()),
+        other => Err(other.name().into()),
     };
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let injection = Injection::new("memory", &store, Duration::from_millis(100), &cx);

@@ -18,6 +18,7 @@ use super::value::Value;
 use super::{CheckOutcome, Function, Node, Operator};
 use crate::Status;
 use crate::cell::{Cell, CellType};
+use crate::error::EvaluationError;
 use crate::json::{self, Json, Kind};
 use crate::path::{Form, Path};
 use crate::response::{ResponseView, Unreadable};
@@ -47,7 +48,7 @@ fn judge_in<'a>(root: &'a Node<Bound>, context: &Context<'a, '_, '_>) -> CheckOu
                 Ok(Some(why)) if is_gone(&why) => {
                     CheckOutcome::Gone(format!("the status is {}, and {}", response.status(), why.text))
                 }
-                _ => CheckOutcome::NotJson(explain_unreadable(unreadable, response)),
+                _ => CheckOutcome::NotJson(explain_unreadable(unreadable, response).to_string()),
             }
         }
     }
@@ -58,7 +59,7 @@ pub(super) fn extract<'a>(
     root: &'a Node<Bound>,
     response: &'a ResponseView<'_>,
     values: &'a Values<'_>,
-) -> Result<Option<Value<'a>>, String> {
+) -> Result<Option<Value<'a>>, EvaluationError> {
     let context = Context {
         not_json_is_missing: response.status().is_gone(),
         ..Context::new(response, values)
@@ -74,7 +75,7 @@ pub(super) fn capture(
     root: &Node<Bound>,
     view: &ResponseView<'_>,
     values: &Values<'_>,
-) -> Result<Option<Cell>, String> {
+) -> Result<Option<Cell>, EvaluationError> {
     let context = Context {
         not_json_is_missing: view.status().is_gone(),
         ..Context::new(view, values)
@@ -93,10 +94,10 @@ pub(super) fn sample(
     root: &Node<Bound>,
     view: &ResponseView<'_>,
     values: &Values<'_>,
-) -> Result<Option<f64>, String> {
+) -> Result<Option<f64>, EvaluationError> {
     match Context::new(view, values).single_value(root) {
         Err(Unreadable::NotJson) if root.is_condition() => Ok(Some(0.0)),
-        Err(Unreadable::Undecided(why)) => Err(why),
+        Err(Unreadable::Undecided(why)) => Err(EvaluationError::Undecided(why)),
         Ok(Value::Missing | Value::Null) | Err(Unreadable::NotJson) => Ok(None),
         Ok(Value::Cell(text)) if text.is_empty() => Ok(None),
         Ok(Value::Time(seconds)) => Ok(Some((seconds * 1e9).round())),
@@ -104,10 +105,10 @@ pub(super) fn sample(
             (Some(number), _) if number.is_finite() => Ok(Some(number)),
             (_, word @ ("true" | "false")) => Ok(Some(f64::from(word == "true"))),
             // The value is not shown, because it is often a token.
-            _ => Err(format!(
+            _ => Err(EvaluationError::NotNumber(format!(
                 "{} is not a number; `!= null` counts whether it is there",
                 display_name(root)
-            )),
+            ))),
         },
     }
 }
@@ -127,18 +128,23 @@ pub(super) fn extract_all(
     root: &Node<Bound>,
     response: &ResponseView<'_>,
     values: &Values<'_>,
-) -> Result<String, String> {
+) -> Result<String, EvaluationError> {
     match Context::new(response, values).value(root) {
         Ok(value) => Ok(value.text().into_owned()),
         Err(unreadable) => Err(explain_unreadable(unreadable, response)),
     }
 }
 
-fn explain_unreadable(unreadable: Unreadable, response: &ResponseView<'_>) -> String {
+fn explain_unreadable(unreadable: Unreadable, response: &ResponseView<'_>) -> EvaluationError {
     match unreadable {
-        Unreadable::Undecided(why) => why,
-        Unreadable::NotJson if response.size() == 0 => "the body is empty, not JSON".to_owned(),
-        Unreadable::NotJson => format!("the body is not JSON: {}", Value::Text(response.text()).shown()),
+        Unreadable::Undecided(why) => EvaluationError::Undecided(why),
+        Unreadable::NotJson if response.size() == 0 => {
+            EvaluationError::NotJson("the body is empty, not JSON".to_owned())
+        }
+        Unreadable::NotJson => EvaluationError::NotJson(format!(
+            "the body is not JSON: {}",
+            Value::Text(response.text()).shown()
+        )),
     }
 }
 

@@ -44,14 +44,14 @@ fn without_fences(source: &str) -> Cow<'_, str> {
     source.split_inclusive('\n').map(blank_if_fence).collect()
 }
 
+/// Gives the text of the file with this name.
+type ReadFile<'a> = dyn Fn(&str) -> Result<String, Box<dyn std::error::Error>> + 'a;
+
 /// Parses every curl command in a text; `read_file` returns the content of a file that a command sends. Other commands are ignored.
 ///
 /// # Errors
 /// The first place that cannot be parsed or uses an unsupported feature.
-pub fn curl(
-    source: &str,
-    read_file: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<Imported, ParseError> {
+pub fn curl(source: &str, read_file: &ReadFile<'_>) -> Result<Imported, ParseError> {
     let source = &without_fences(source);
     let commands = if cmd::is_cmd(source) {
         cmd::commands(source)?
@@ -102,7 +102,7 @@ pub fn curl(
 /// Reads the arguments of one curl command into `imported`. A command has several calls if `--next` separates them.
 struct CommandReader<'a> {
     program: &'a Word,
-    read_file: &'a dyn Fn(&str) -> Result<String, String>,
+    read_file: &'a ReadFile<'a>,
     imported: &'a mut Imported,
     secrets: &'a mut Secrets,
     budget: &'a mut Budget,
@@ -285,7 +285,7 @@ impl CommandReader<'_> {
             return Err(value.error("the name of this file is a variable", "write its name"));
         };
         let help = "after `@` stands a file of text that is there";
-        let text = (self.read_file)(file).map_err(|why| value.error(why, help))?;
+        let text = (self.read_file)(file).map_err(|why| value.error(why.to_string(), help))?;
         // Only data that is sent verbatim keeps its line breaks.
         Ok(match meaning {
             Meaning::Data => text.replace(['\r', '\n'], "").as_str().into(),
@@ -300,8 +300,8 @@ impl CommandReader<'_> {
         if let Some((name, file)) = text.as_literal().and_then(|text| text.split_once('@'))
             && !name.contains('=')
         {
-            let content =
-                (self.read_file)(file).map_err(|why| value.error(why, "after `@` stands a file of text"))?;
+            let content = (self.read_file)(file)
+                .map_err(|why| value.error(why.to_string(), "after `@` stands a file of text"))?;
             let separator = if name.is_empty() { "" } else { "=" };
             return Ok(format!("{name}{separator}{}", encoded(&content)).as_str().into());
         }

@@ -85,7 +85,7 @@ impl Message {
         let mut message = Vec::new();
         match call.write(json, &mut message) {
             Ok(()) => Ok(Self::Fixed(message)),
-            Err(why) => Err(body_mismatch(json, &why)),
+            Err(why) => Err(body_mismatch(json, &why.to_string())),
         }
     }
 }
@@ -308,7 +308,7 @@ impl BoundRequest {
         let mut json = String::new();
         body.write(values, &mut json);
         call.write(&json, &mut Vec::new())
-            .map_err(|why| body_mismatch(&json, &why))
+            .map_err(|why| body_mismatch(&json, &why.to_string()))
     }
 
     /// Appends the request as HTTP/1.1; nothing if [`Self::check`] fails.

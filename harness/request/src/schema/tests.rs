@@ -99,7 +99,7 @@ fn a_response_has_its_defaults() {
     assert_eq!(json["state"], "NEW");
     assert_eq!(json["items"][0]["itemCount"], 1);
     assert_eq!(json.get("made"), None);
-    assert!(create().read(&[0xff]).unwrap_err().contains("`shop.Order`"));
+    assert!(create().read(&[0xff]).unwrap_err().0.contains("`shop.Order`"));
 }
 
 /// A body that does not fit is reported with the field and the alternatives.
@@ -123,7 +123,7 @@ fn a_body_that_does_not_fit_names_its_field() {
         (r#"{"key": "#, "it is not JSON"),
         ("[]", "shop.Order"),
     ] {
-        let why = create().write(body, &mut Vec::new()).unwrap_err();
+        let why = create().write(body, &mut Vec::new()).unwrap_err().to_string();
         assert!(why.contains(expected), "{body}: {why}");
     }
 }

@@ -189,7 +189,8 @@ impl FaultSubject for Containers<'_> {
         client.probe.ask_at(loopback_address(local_port)).map_err(|why| {
             format!(
                 "port {container_port} (`port` of [target]): {}",
-                why.replace(&loopback_address(local_port).to_string(), &instance.name)
+                why.0
+                    .replace(&loopback_address(local_port).to_string(), &instance.name)
             )
         })
     }

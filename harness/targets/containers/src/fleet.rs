@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
+use tally_cluster::ExecError;
 use tally_cluster::{CommandOutput, Nodes};
 use tally_core::{HoldKind, Holds};
 use tokio::runtime::Handle;
@@ -221,13 +222,12 @@ impl Nodes for Fleet {
         command: &[String],
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String> {
+    ) -> Result<CommandOutput, ExecError> {
         let begun = Instant::now();
         let mut exec = self.engine.exec(&self.engine.instance(node));
         let output = run(exec.args(command), &|| {
             begun.elapsed() > timeout || is_cancelled()
-        })
-        .map_err(|error| error.to_string())?;
+        })?;
         if output.status.success() {
             return Ok(CommandOutput::Success(
                 String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -241,7 +241,7 @@ impl Nodes for Fleet {
         if self.engine.has_run(&output) {
             Ok(CommandOutput::Failure(why))
         } else {
-            Err(why)
+            Err(why.into())
         }
     }
 }

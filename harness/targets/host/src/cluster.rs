@@ -13,6 +13,7 @@ use std::time::Instant;
 
 use tally_base::Cause;
 use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, error_with_log, in_parallel};
+use tally_core::Unready;
 use tally_core::{Context as _, FaultSpec};
 use tally_load::ServiceClient;
 use tally_programs::{NotReady, PowerPlan, Programs, State};
@@ -138,7 +139,7 @@ impl Cluster {
         node: &Node,
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unready> {
         let custom_probe = self.startup(client).probe_readiness(&node.spec.name);
         custom_probe.unwrap_or_else(|| default_probe(node, client, routes))
     }
@@ -164,7 +165,7 @@ impl Cluster {
     fn wait_for_nodes(
         &self,
         client: &ServiceClient<'_>,
-        is_ready: &dyn Fn(&State) -> Result<(), String>,
+        is_ready: &dyn Fn(&State) -> Result<(), Unready>,
     ) -> Result<(), TrialError> {
         // A node may be waiting for one that has exited.
         let should_give_up =
@@ -196,7 +197,7 @@ impl Cluster {
             let is_unproven =
                 |node: &Node| node.spec.name == state.program && node.is_target && node.spec.ready.is_none();
             if self.nodes.iter().any(is_unproven) && !self.programs.is_listening(&state.program) {
-                return Err("it listens on no port".to_owned());
+                return Err("it listens on no port".into());
             }
             Ok(())
         };
@@ -232,7 +233,7 @@ impl Cluster {
         state: &State,
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unready> {
         let Some(node) = self.nodes.iter().find(|node| node.spec.name == state.program) else {
             return Ok(());
         };
@@ -301,7 +302,7 @@ fn prepare(node: &Node, client: &ServiceClient<'_>) -> Result<(), TrialError> {
         let output = node.exec(step, client.service.ready_timeout, &|| {
             client.trial.is_cancelled()
         });
-        if let Ok(CommandOutput::Failure(why)) | Err(why) = output {
+        if let Ok(CommandOutput::Failure(why)) | Err(why) = output.map_err(|error| error.to_string()) {
             return Err(TrialError::Setup(format!("{place} failed: {why}")));
         }
     }
@@ -309,7 +310,7 @@ fn prepare(node: &Node, client: &ServiceClient<'_>) -> Result<(), TrialError> {
 }
 
 /// The target's probe, or whether the node's port is open.
-fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes) -> Result<(), String> {
+fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes) -> Result<(), Unready> {
     if node.is_target {
         return probe_target(node, client);
     }
@@ -326,11 +327,11 @@ fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes
                 .or_else(|error| connect(Ipv6Addr::LOCALHOST.into()).or(Err(error)))
         }
     };
-    connected.map_err(|error| format!("port {port}: {error}"))
+    connected.map_err(|error| Unready(format!("port {port}: {error}")))
 }
 
 /// Sends the target's probe to this node if the load is routed by node, and otherwise to the service's address.
-fn probe_target(node: &Node, client: &ServiceClient<'_>) -> Result<(), String> {
+fn probe_target(node: &Node, client: &ServiceClient<'_>) -> Result<(), Unready> {
     match node.address {
         Some(address) if !client.nodes.targets().is_empty() => client.probe.ask_at(address),
         _ => client.probe.ask(),

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_config::{Plan, Service};
+use tally_core::Unready;
 use tally_core::{Built, Capabilities, Injection, Injector, NetworkFault, Primitive};
 use tally_load::{
     ServiceClient,
@@ -154,7 +155,7 @@ struct OwnPrograms<'a, R> {
 impl<F, R> Injector<F> for OwnPrograms<'_, R>
 where
     F: Clone + Into<Action>,
-    R: Fn(&State) -> Result<(), String> + Send + Sync,
+    R: Fn(&State) -> Result<(), Unready> + Send + Sync,
 {
     fn fault<'a>(&'a self, fault: &F, injection: Injection<'a>) -> Built<'a> {
         let fault = ProgramFault::new(self.programs, fault.clone(), injection, &self.is_ready);

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_cluster::ExecError;
 use tally_cluster::{CommandOutput, Member, Nodes, PROBE_TIMEOUT, Roles, in_parallel};
 use tally_config::{Experiment, Service};
 use tally_load::{ServiceClient, address};
@@ -97,7 +98,7 @@ impl Nodes for Listed {
         command: &[String],
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String> {
+    ) -> Result<CommandOutput, ExecError> {
         let program = Program {
             name: "command".to_owned(),
             command: command.to_vec(),

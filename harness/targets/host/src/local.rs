@@ -159,7 +159,7 @@ impl<'a> LocalService<'a> {
         let timeout = self.client.service.ready_timeout.max(MIN_RECOVERY_TIMEOUT);
         self.check_recovery(faults, timeout, || {
             let (_, reason) = self.client.probe_until_ready(timeout).err()?;
-            Some(("the service".to_owned(), reason, save_log()))
+            Some(("the service".to_owned(), reason.0, save_log()))
         })
     }
 

@@ -102,7 +102,6 @@ impl Checker {
         packet: &Packet,
     ) {
         let sent = Sent {
-            at,
             pod,
             from,
             to,

@@ -1,6 +1,6 @@
 //! The [`Invariant`] trait and the events that it observes.
 
-use tally_model::{Instant, NodeId, Observation, PlatformConfig, SetId, SetRecord};
+use tally_model::{NodeId, Observation, PlatformConfig, SetId, SetRecord};
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
@@ -8,26 +8,24 @@ use crate::timeline::{Request, Sighting};
 
 /// A packet at the moment it is sent.
 #[derive(Debug)]
-pub struct Sent<'a> {
-    /// The time of sending.
-    pub at: Instant,
+pub(crate) struct Sent<'a> {
     /// Which pod; none for the control plane.
-    pub pod: Option<PodIndex>,
+    pub(crate) pod: Option<PodIndex>,
     /// The sending node.
-    pub from: NodeId,
+    pub(crate) from: NodeId,
     /// The receiving node.
-    pub to: NodeId,
+    pub(crate) to: NodeId,
     /// The packet.
-    pub packet: &'a Packet,
+    pub(crate) packet: &'a Packet,
     /// Packets sent in this second, up to this one.
-    pub packets_this_second: u32,
+    pub(crate) packets_this_second: u32,
 }
 
 /// The result of a check; the error describes the violation.
-pub type CheckResult = Result<(), String>;
+pub(crate) type CheckResult = Result<(), String>;
 
 /// A property that must hold throughout a run. Each has a file in `invariants/`.
-pub trait Invariant: std::fmt::Debug + Send {
+pub(crate) trait Invariant: std::fmt::Debug + Send {
     /// A short name, for reports and commands.
     fn name(&self) -> &'static str;
 
@@ -94,19 +92,19 @@ pub trait Invariant: std::fmt::Debug + Send {
 
 /// The world at the end of a run.
 #[derive(Clone, Debug)]
-pub struct FinalState<'a> {
+pub(crate) struct FinalState<'a> {
     /// Its configuration.
-    pub config: &'a PlatformConfig,
+    pub(crate) config: &'a PlatformConfig,
     /// The cluster id, which is part of every signed message.
-    pub cluster: [u8; 16],
+    pub(crate) cluster: [u8; 16],
     /// Every version of every set record.
-    pub set_history: &'a [SetRecord],
+    pub(crate) set_history: &'a [SetRecord],
     /// Messages in the queues, in the order of `QueueName::ALL`: visible and leased.
-    pub queued: [u64; tally_model::QueueName::ALL.len()],
+    pub(crate) queued: [u64; tally_model::QueueName::ALL.len()],
     /// The tasks and sets of each layer.
-    pub layers: &'a [crate::layer_view::LayerView],
+    pub(crate) layers: &'a [crate::layer_view::LayerView],
     /// Answers that are stored.
-    pub stored_answers: u64,
+    pub(crate) stored_answers: u64,
 }
 
 /// Computes the correct outcome of an expression, with code that is independent of the platform.

@@ -85,7 +85,7 @@ pub use checker::Violation;
 pub use costs::{Costs, Host};
 pub use coverage::{Coverage, Sometimes};
 pub use faults::NoSuchPod;
-pub use invariant::{CheckResult, FinalState, Invariant, Oracle, Sent};
+pub use invariant::Oracle;
 pub use layer_view::LayerView;
 pub use state::{PortFaults, Usage, Work};
 pub use takeover_state::{MissingFence, Takeover};

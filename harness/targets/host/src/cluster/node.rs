@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_cluster::ExecError;
 use tally_cluster::{CommandOutput, Member, Nodes};
 use tally_config::{Experiment, Service};
 use tally_load::scope::{self, of_program, render_word};
@@ -130,7 +131,7 @@ impl Node {
         command: &[String],
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String> {
+    ) -> Result<CommandOutput, ExecError> {
         let program = Program {
             command: command.to_vec(),
             ..self.program.clone()
@@ -178,8 +179,8 @@ pub(crate) fn run(
     program: &Program,
     timeout: Duration,
     is_cancelled: &dyn Fn() -> bool,
-) -> Result<CommandOutput, String> {
-    let exited = run_once(program, timeout, is_cancelled).map_err(|error| error.to_string())?;
+) -> Result<CommandOutput, ExecError> {
+    let exited = run_once(program, timeout, is_cancelled)?;
     Ok(match &exited.failure {
         Some(how) => CommandOutput::Failure(format!("the command ended with {how}{}", exited.last_lines())),
         None => CommandOutput::Success(exited.stdout),
@@ -209,7 +210,7 @@ impl Nodes for Processes {
         command: &[String],
         timeout: Duration,
         is_cancelled: &dyn Fn() -> bool,
-    ) -> Result<CommandOutput, String> {
+    ) -> Result<CommandOutput, ExecError> {
         self.nodes[node].exec(command, timeout, is_cancelled)
     }
 }

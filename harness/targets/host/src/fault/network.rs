@@ -252,7 +252,7 @@ impl<'a> LinkFault<'a> {
             return Err(format!("nothing gets from {}", describe(link)));
         }
         if link.from == LOAD && !self.has_cluster() {
-            self.service.client.probe.ask()
+            self.service.client.probe.ask().map_err(|why| why.0)
         } else {
             Ok(())
         }

@@ -31,7 +31,7 @@ impl Invariant for PacketRateLimit {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Instant, NodeId, RequestId, TaskId};
+    use tally_model::{NodeId, RequestId, TaskId};
     use tally_roles::packet::Packet;
 
     use super::*;
@@ -45,7 +45,6 @@ mod tests {
         });
         let verdict = |packets_this_second| {
             PacketRateLimit.on_send(&Sent {
-                at: Instant::ZERO,
                 pod: None,
                 from: NodeId::Control,
                 to: NodeId::Control,
