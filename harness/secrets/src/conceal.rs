@@ -46,20 +46,21 @@ pub fn conceal(message: &str, input: &str) -> String {
 /// `text` with `***` for the value of each field that is named like a credential, however short it is.
 pub fn redact(text: &str) -> String {
     let found = scan(text, is_credential).into_iter();
-    hide(text, found.map(|(_, place)| place).collect())
+    String::from_utf8_lossy(&hide(text.as_bytes(), found.map(|(_, place)| place).collect())).into_owned()
 }
 
 /// `text` with `***` for each of `places`. Those that overlap share one.
-pub(crate) fn hide(text: &str, mut places: Vec<Range<usize>>) -> String {
+pub(crate) fn hide(text: &[u8], mut places: Vec<Range<usize>>) -> Vec<u8> {
     places.sort_by_key(|place| place.start);
-    let (mut hidden, mut copied_until) = (String::new(), 0);
+    let (mut hidden, mut copied_until) = (Vec::new(), 0);
     for place in places {
         if place.start >= copied_until {
-            hidden.extend([&text[copied_until..place.start], "***"]);
+            hidden.extend([&text[copied_until..place.start], b"***"].concat());
         }
         copied_until = copied_until.max(place.end);
     }
-    hidden + &text[copied_until..]
+    hidden.extend(&text[copied_until..]);
+    hidden
 }
 
 #[cfg(test)]

@@ -56,8 +56,8 @@ mod tests {
             for end in start + MIN_PART_BYTES..=token.len() {
                 let text = format!("\u{e4}{} in production", &token[start..end]);
                 assert_eq!(
-                    crate::conceal::hide(&text, fragments.find(&text)),
-                    "\u{e4}*** in production"
+                    crate::conceal::hide(text.as_bytes(), fragments.find(&text)),
+                    "\u{e4}*** in production".as_bytes()
                 );
             }
         }

@@ -164,9 +164,10 @@ impl Tokens {
         found
     }
 
-    fn mask<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+    /// The places of tokens in `bytes`, in any encoding. They may overlap.
+    fn places(&self, bytes: &[u8]) -> Vec<Range<usize>> {
         if self.0.is_empty() {
-            return Cow::Borrowed(bytes);
+            return Vec::new();
         }
         let text = unescape(bytes);
         let mut found = self.find(&text.bytes);
@@ -175,20 +176,8 @@ impl Tokens {
                 found.push(place);
             }
         }
-        if found.is_empty() {
-            return Cow::Borrowed(bytes);
-        }
-
-        found.sort_by_key(|place| place.start);
-        let (mut masked, mut copied_until) = (Vec::new(), 0);
-        for place in found {
-            if text.offset(place.start) >= copied_until {
-                masked.extend([&bytes[copied_until..text.offset(place.start)], b"***"].concat());
-            }
-            copied_until = copied_until.max(text.offset(place.end));
-        }
-        masked.extend(&bytes[copied_until..]);
-        Cow::Owned(masked)
+        let in_bytes = |place: Range<usize>| text.offset(place.start)..text.offset(place.end);
+        found.into_iter().map(in_bytes).collect()
     }
 }
 
@@ -251,7 +240,7 @@ pub fn learn_captured(value: &str, own_id: &str) {
 /// Whether `text` has a secret of any kind in it.
 pub fn is_secret(text: &str) -> bool {
     let text = start_of(text);
-    crate::mask(text) != text || matches!(mask(text.as_bytes()), Cow::Owned(_))
+    crate::mask(text) != text || !places(text.as_bytes()).is_empty()
 }
 
 /// Whether `text` is a number that is longer than a date, and no Unix time in seconds or milliseconds.
@@ -304,9 +293,12 @@ fn tokens_of_value(value: &str) -> impl Iterator<Item = &str> {
         .chain(generated_words(value).filter(move |word| Some(*word) != whole))
 }
 
-/// `bytes` with `***` for each learned token.
-pub(crate) fn mask(bytes: &[u8]) -> Cow<'_, [u8]> {
-    TOKENS.read().unwrap_or_else(PoisonError::into_inner).mask(bytes)
+/// The places of learned tokens in `bytes`.
+pub(crate) fn places(bytes: &[u8]) -> Vec<Range<usize>> {
+    TOKENS
+        .read()
+        .unwrap_or_else(PoisonError::into_inner)
+        .places(bytes)
 }
 
 #[cfg(test)]
@@ -316,7 +308,11 @@ mod tests {
     use crate::quote;
 
     fn masked(tokens: &Tokens, text: &str) -> String {
-        String::from_utf8(tokens.mask(text.as_bytes()).into_owned()).unwrap()
+        String::from_utf8(crate::conceal::hide(
+            text.as_bytes(),
+            tokens.places(text.as_bytes()),
+        ))
+        .unwrap()
     }
 
     #[test]

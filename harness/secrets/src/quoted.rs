@@ -39,21 +39,23 @@ pub fn quote(text: &str, shown_chars: usize) -> Cow<'_, str> {
 /// `bytes` with `***` for learned tokens, for fragments of the secrets of `masker`, and for credentials that their name or
 /// form gives away. Whole secrets must be masked already. Bytes that are not UTF-8 stay as they are.
 pub(crate) fn mask_foreign<'a>(bytes: &'a [u8], masker: Option<&Masker>) -> Cow<'a, [u8]> {
-    let places_in = |text: &str| {
-        let mut places: Vec<_> = recognised::credentials(text).collect();
-        places.extend(masker.iter().flat_map(|masker| masker.fragments().find(text)));
-        places
+    // All are sought in the same text. Two tokens of one issuer begin alike, and masking that part of one would hide its form.
+    let (mut places, mut offset) = (learned::places(bytes), 0);
+    let mut search = |text: &str, skipped: usize| {
+        let fragments = masker.iter().flat_map(|masker| masker.fragments().find(text));
+        let found = recognised::credentials(text).chain(fragments);
+        places.extend(found.map(|place| place.start + offset..place.end + offset));
+        offset += text.len() + skipped;
     };
-    let bytes = learned::mask(bytes);
-    if str::from_utf8(&bytes).is_ok_and(|text| places_in(text).is_empty()) {
-        return bytes;
+    // The strict decoder is many times faster.
+    match str::from_utf8(bytes) {
+        Ok(text) => search(text, 0),
+        Err(_) => (bytes.utf8_chunks()).for_each(|chunk| search(chunk.valid(), chunk.invalid().len())),
     }
-    let mut masked = Vec::with_capacity(bytes.len());
-    for chunk in bytes.utf8_chunks() {
-        masked.extend(hide(chunk.valid(), places_in(chunk.valid())).as_bytes());
-        masked.extend(chunk.invalid());
+    if places.is_empty() {
+        return bytes.into();
     }
-    masked.into()
+    hide(bytes, places).into()
 }
 
 /// A whole `log`, with each line masked by [`mask_foreign`], and without the private keys that span lines.
@@ -103,6 +105,20 @@ mod tests {
         assert_eq!(
             masked(&log.replace("***", "TUlJRXZRSUJBREFO+kJna3Foa2lHOXcw")),
             log
+        );
+    }
+
+    #[test]
+    fn a_token_is_masked_whole_although_it_begins_like_a_learned_one() {
+        let start = "eyJhbGciOiJIUzM4NCIsImtpZCI6InF1b3RlZCJ9.eyJyb2xlIjoi";
+        crate::learn_token(&format!("{start}dXNlciJ9.Zk3Qw8Lp2Vn6Rt9Yb4Hc7Jm1"));
+        let line = format!(
+            "open /install/{start}YWRtaW4iLCJleHAiOjE3OTk5OTk5OTl9.Gx5Td1Ws7Ke3Ua8Nf2Mq6Pz0Bv4Ci9Ly\n"
+        );
+        assert_eq!(masked(&line), "open /install/***\n");
+        assert_eq!(
+            mask_log(&[b"\xff ", line.as_bytes()].concat(), None),
+            b"\xff open /install/***\n"
         );
     }
 
