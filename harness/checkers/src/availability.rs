@@ -25,7 +25,7 @@ const STATE_DEADLINE: &str =
 const DELAY_RESTART: &str =
     "move the restart beyond the deadline, to see whether the service recovers without it";
 const STATE_BUDGET: &str = "check the causes of the errors. If they are acceptable, expect a `success_rate` or a longer `time_to_recover`";
-const CHECK_REJECTIONS: &str = "the service rejects the requests as invalid, which may be their own fault: find out why, or expect a `success_rate`";
+const CHECK_REJECTIONS: &str = "the service rejects the requests as invalid, which may be their own fault: find out why. If it has ended their login, describe its response with `denied`; if they are meant to fail, expect a `success_rate`";
 const OUTLAST_DEADLINE: &str = "check the causes of the errors; your `success_rate` can judge them if `phases.measure` lasts well beyond the deadline";
 const SEPARATE_FAULTS: &str = "another fault may have prolonged the outage: move the faults apart, or expect a longer `time_to_recover`";
 const SHORTEN_FAULT: &str = "if that fault takes a while to harm, end it sooner and keep it apart from others, or expect a longer `time_to_recover`";

@@ -12,6 +12,7 @@ mod blame;
 mod claims;
 mod confirm;
 mod control;
+mod credentials;
 mod deadline;
 mod doubts;
 mod evidence;

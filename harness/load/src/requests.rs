@@ -5,6 +5,7 @@ mod binding;
 mod checks;
 mod contracts;
 mod credentials;
+mod extra_logins;
 mod items;
 mod marks;
 pub(crate) mod origins;
@@ -81,7 +82,7 @@ pub(crate) struct BoundLoad {
     pub(crate) allows_extra_writes: bool,
     /// How many iterations the load has sent outside the schedule.
     pub(crate) extra_iterations: AtomicU32,
-    pub(crate) extra_logins: crate::scenario::ExtraLogins,
+    pub(crate) extra_logins: extra_logins::ExtraLogins,
     /// Whether the read-back checks may be rehearsed before the load's first request.
     pub(crate) is_rehearsed: bool,
     /// Whether that was tried after the load instead.

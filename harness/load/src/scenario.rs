@@ -25,8 +25,8 @@ use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Start, Turn};
 pub(crate) use logins::Logins;
 pub(crate) use step::Steps;
-pub(crate) use user::ExtraLogins;
 use user::User;
+pub(crate) use user::is_valid_token;
 
 /// The pause after an iteration that could not begin. It waits for no response, so the user would otherwise spin.
 const PAUSE_AFTER_STUCK: Think = Think::fixed(Duration::from_secs(1));

@@ -16,6 +16,7 @@ use tally_clients::Exchange;
 use tally_history::{Doubt, Found, ReadBack};
 use tally_trial::TrialError;
 
+use super::credentials::expiry_doubt;
 use super::doubts::{self, never_held};
 use super::evidence::{Evidence, Finding};
 use super::rehearsal::Encore;
@@ -69,6 +70,10 @@ pub(super) struct Unproven {
     encore: Option<Encore>,
     /// Its items took the place of earlier ones, so the writes of this load are meant to replace each other.
     are_upserts: bool,
+    /// One of them may be due to an expired [credential](super::credentials).
+    doubts_credentials: bool,
+    /// An older credential has worked since.
+    have_credentials_lasted: bool,
 }
 
 fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
@@ -196,6 +201,10 @@ impl Reader<'_> {
             &|| full_page_doubt(check)
         } else if is_foreign && (encore.is_none() || unproven.are_upserts) {
             &|| upsert_doubt(check)
+        } else if !row.is_shown && !unproven.have_credentials_lasted && subject.may_credentials_have_expired()
+        {
+            unproven.doubts_credentials = true;
+            &|| expiry_doubt(check)
         } else if !is_read_known {
             if (is_nothing || unproven.has_held)
                 && !finding.is_return
@@ -252,6 +261,11 @@ impl Reader<'_> {
             second.encore = Some(encore);
             second.are_upserts = first.has_foreign_item
                 && self.is_any_missed(pass, found, |evidence| evidence.own_row().is_foreign)?;
+        }
+        if first.doubts_credentials {
+            let takes_writes = second.encore.is_some_and(|encore| encore.works == Some(true));
+            second.have_credentials_lasted =
+                self.have_credentials_lasted(pass, (found, &writes), takes_writes)?;
         }
         let may_be_full = first.passed_by_absence && !second.encore.is_some_and(|encore| encore.has_grown);
         // After a lapse, the service may have come back only for the second rehearsal, so the misses are read again.

@@ -54,6 +54,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) key_variables: Vec<usize>,
     /// All variables that it uses.
     pub(crate) variables: Vec<usize>,
+    /// Those of them that its request has.
+    pub(crate) sent_variables: Vec<usize>,
     pub(crate) identity: Identity,
     /// Whether every run reads the same keys, also if a mark tells its items apart.
     pub(crate) has_planned_key: bool,
@@ -213,6 +215,7 @@ impl ReadBackCheck {
                 .any(|name| matches!(name, Name::Generated(_))),
             key_variables: variable_indices(key.iter(), scope).collect(),
             variables: variable_indices(all_placeholders.iter(), scope).collect(),
+            sent_variables: variable_indices(request_placeholders.iter(), scope).collect(),
             may_be_search: compares_unsent_value && !request_placeholders.iter().any(is_unique),
             unseen_headers: that.headers().into(),
             unwritten_item_values: OnceLock::new(),

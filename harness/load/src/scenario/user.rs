@@ -15,8 +15,8 @@ use tally_history::{Cause, Completion, Ending, Outcome};
 use tally_request::{Cell, CellType};
 
 use self::admission::Admission;
-pub(crate) use self::admission::ExtraLogins;
 use self::lifetime::Lifetime;
+pub(crate) use self::lifetime::is_valid_token;
 use self::renewal::Renewal;
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::groups::{Passes, Sequel};
@@ -287,7 +287,7 @@ impl User {
         let step = self.iteration.step(strand);
         let spec = &steps.scenario.spec.steps[step];
         let repeats = self.react_to_denial(steps, step, exchange, done);
-        self.review_admission(steps, step, done);
+        self.review_admission(steps, (step, exchange.sent.last_byte_ns), done);
         let iteration = &mut self.iteration;
         iteration.ended_requests += 1;
         if !is_complete && !repeats {

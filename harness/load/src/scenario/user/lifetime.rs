@@ -169,6 +169,11 @@ fn expires_in(steps: Steps<'_>, step: usize, response: &Response) -> Option<Dura
     stated_in_json(&body.ok()??, unix_time())
 }
 
+/// Whether `text` is a token that says itself that it has not expired.
+pub(crate) fn is_valid_token(text: &str) -> bool {
+    token_time_left(text, unix_time()).is_some_and(|left| left > ROUNDING)
+}
+
 fn unix_time() -> Duration {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }

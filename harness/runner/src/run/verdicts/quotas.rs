@@ -1,7 +1,7 @@
 //! The law of limits on logins, over generated sites that allow only so many.
 //!
 //! A site with room for the load's users never fails, even if the rehearsal's login takes the place of one. A site without that room
-//! does. `TALLY_TEST_SEEDS=0..100000` searches further.
+//! does, and so does one that turns a user away after a fault without naming a limit. `TALLY_TEST_SEEDS=0..100000` searches further.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -30,6 +30,8 @@ struct Case {
     refusal: &'static str,
     /// What the login checks. Without a check, only the next step shows that a page has refused it.
     check: &'static str,
+    /// Whether a fault comes before the last user.
+    has_fault: bool,
 }
 
 impl Case {
@@ -47,6 +49,7 @@ impl Case {
             quota: random.random_range(1..8),
             refusal: refusals.choose(random).unwrap(),
             check: checks.choose(random).unwrap(),
+            has_fault: random.random_bool(0.4),
         }
     }
 
@@ -131,7 +134,7 @@ impl Transport for Site {
 #[test]
 fn generated_limits_on_logins_fail_only_if_the_loads_own_users_exceed_them() {
     let (checkers, mut seen) = (Registry::default(), Vec::new());
-    for seed in seeds(0..100) {
+    for seed in seeds(0..150) {
         let case = Case::draw(seed);
         let site = Site {
             case,
@@ -142,6 +145,11 @@ fn generated_limits_on_logins_fail_only_if_the_loads_own_users_exceed_them() {
             assert!(reader.rehearse(plan.phases.drain).unwrap().is_none(), "{case:?}");
             let mut n = 0;
             for user in 0..case.users {
+                if case.has_fault && user + 1 == case.users {
+                    // It is not on record, so that it excuses no error.
+                    reader.loads.fault_spans.begin("crash", site.now() - LATENCY);
+                    reader.loads.fault_spans.end("crash", site.now() - LATENCY);
+                }
                 let (ordinal, done) = (user * ITERATIONS_PER_USER, RefCell::new(1..ITERATIONS_PER_USER));
                 n = iterate_while(
                     reader.loads,
@@ -156,6 +164,7 @@ fn generated_limits_on_logins_fail_only_if_the_loads_own_users_exceed_them() {
 
         let expected = match case.quota.cmp(&case.users) {
             std::cmp::Ordering::Less => Exit::Fail,
+            std::cmp::Ordering::Equal if case.has_fault && !case.refusal.starts_with("429") => Exit::Fail,
             std::cmp::Ordering::Equal => Exit::Inconclusive,
             std::cmp::Ordering::Greater => Exit::Pass,
         };

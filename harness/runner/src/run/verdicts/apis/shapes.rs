@@ -18,6 +18,14 @@ use notes::Notes;
 
 /// Every write is redirected to a page with the body of a success, and only this field, which is not sent, says where.
 const REFUSING_REDIRECT: (&str, &str) = ("page", "\"/notes/sign-in\"");
+const REFUSALS: [(&str, &str); 4] = [
+    ("ok", "false"),
+    ("result", "\"queue full\""),
+    ("code", "17"),
+    REFUSING_REDIRECT,
+];
+const SECOND: u64 = 1_000_000_000;
+const TOKEN_LIFETIMES: [u64; 4] = [SECOND / 2, 3 * SECOND / 2, 3 * SECOND, u64::MAX];
 const ITERATIONS: u32 = 14;
 
 /// What an iteration does after it has created a note.
@@ -114,6 +122,8 @@ struct Shape {
     has_other_client: bool,
     /// Each creation sends `n`, and the service answers a known one with the id of that note, and stores nothing.
     has_idempotency_keys: bool,
+    /// Each iteration fetches a token in a step. After this many nanoseconds the service shows no note to it.
+    token_lifetime: Option<u64>,
     /// Some writes are not stored, and their 200 has this field in place of that of a success; see [`REFUSING_REDIRECT`].
     refusal: Option<(&'static str, &'static str)>,
     /// After the load, every third read gets an error in a 200.
@@ -206,19 +216,10 @@ impl Shape {
             // Nothing tells a filtered page from a listing if it has its cursor from the start.
             has_earlier_run: random.random_bool(0.4) && !matches!(check, Check::FilteredPage(_)),
             has_other_client: random.random_bool(0.4),
-            has_idempotency_keys: key == Key::Serial && flow == Nothing && seed % 3 == 0,
+            has_idempotency_keys: key == Key::Serial && flow == Nothing && seed.is_multiple_of(3),
+            token_lifetime: (seed % 8 == 5).then_some(TOKEN_LIFETIMES[seed as usize / 8 % 4]),
             refusal: (matches!(flow, Nothing | UpdatesAndDeletes | Recolours) && random.random_bool(0.25))
-                .then(|| {
-                    pick(
-                        random,
-                        &[
-                            ("ok", "false"),
-                            ("result", "\"queue full\""),
-                            ("code", "17"),
-                            REFUSING_REDIRECT,
-                        ],
-                    )
-                }),
+                .then(|| pick(random, &REFUSALS)),
             has_busy_reads: check != Check::Status && random.random_bool(0.15),
             has_victim: random.random_bool(0.7),
             refuses_victim: seed % 4 == 3,
@@ -297,6 +298,10 @@ impl Shape {
                 "[[load.steps]]\nredirects = 1\ncheck = \"body contains 'stored'\"\n",
             );
         }
+        if self.token_lifetime.is_some() {
+            let fetch = "headers.authorization = '{{ token }}'\n[[load.steps]]\nrequest = 'POST /token'\ncapture.token = 'body'\n";
+            steps.insert_str(0, fetch);
+        }
         let (path, that) = match self.check {
             Check::Title if let Flow::Counts { least } = self.flow => {
                 ("/note/{{ key }}", &*format!("json('$.count') >= {least}"))
@@ -333,6 +338,7 @@ impl Shape {
             && !misses_passes
             && sees_all
             && self.refusal.is_none()
+            && self.token_lifetime.is_none()
             && !(self.has_idempotency_keys && self.has_earlier_run)
             && !matches!(self.check, Check::Page(..1_000, _) | Check::FilteredPage(_))
     }

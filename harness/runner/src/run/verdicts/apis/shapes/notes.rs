@@ -154,6 +154,11 @@ impl<'a> Notes<'a> {
         (sent.sent_ns, sent.attempts) = (Some(state.now), 1);
         state.now += LATENCY;
         (sent.first_byte_ns, sent.last_byte_ns) = (state.now, state.now);
+        if let Some((status, body)) = self.check_token(state.now, str::from_utf8(request).unwrap()) {
+            sent.status = status;
+            let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
+            return Exchange { sent, response };
+        }
         let meets_crash = state.load_requests == Some(self.shape.crash);
         let is_victim = meets_crash && self.shape.has_victim;
         if meets_crash && !is_victim {
@@ -203,6 +208,16 @@ impl<'a> Notes<'a> {
         let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
         let response = response.map(|response| response.with_trail(trail));
         Exchange { sent, response }
+    }
+
+    /// The response to a request for a token, or to a read with an expired one. A token is the time at which it was issued.
+    fn check_token(&self, now: u64, request: &str) -> Option<(u16, String)> {
+        let lifetime = self.shape.token_lifetime?;
+        if request.starts_with("POST /token") {
+            return Some((200, format!("issued-{now}")));
+        }
+        let issued: u64 = request.split_once("issued-")?.1.lines().next()?.parse().unwrap();
+        (request.starts_with("GET") && now - issued > lifetime).then(|| (404, "{}".to_owned()))
     }
 
     fn respond(&self, state: &mut State, path: &[&str], is_victim: bool) -> (u16, Value) {
