@@ -76,7 +76,7 @@ fn read_manifest(file: &std::path::Path) -> Result<Settings, CommandError> {
     let text = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64)
         .map_err(|error| CommandError::refusal(error, "name the manifest of a HorizontalPodAutoscaler"))?;
     let spec = tally_kubernetes_target::autoscaler_spec(&text)
-        .map_err(|(what, help)| CommandError::refusal(what, help).context(&name))?;
+        .map_err(|invalid| CommandError::refusal(invalid.problem, invalid.help).context(&name))?;
     Ok(Settings { name, spec })
 }
 

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use tally_config::Invalid;
 use tally_config::Url;
 use tally_request::{MAX_BODY, Request, Within, body_text, pieces, split_url};
 use toml::{Table, Value};
@@ -184,8 +185,9 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Result<Exit,
 /// The experiment file that the flags stand for.
 fn experiment(args: &Load) -> Result<String, CommandError> {
     let (host, path) = split_url(&args.url);
-    let url_error =
-        |(problem, help)| CommandError::refusal(format!("`{}`: {problem}", args.url.escape_debug()), help);
+    let url_error = |Invalid { problem, help }| {
+        CommandError::refusal(format!("`{}`: {problem}", args.url.escape_debug()), help)
+    };
     let url = Url::parse(&host).map_err(url_error)?;
 
     let checks = args.check.iter().enumerate().map(|(index, that)| {

@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use crate::Invalid;
+
 /// Lists the services of a Compose file. The error is a message and its remedy.
-pub type ComposeReader = fn(&Path) -> Result<Vec<ComposeService>, (String, String)>;
+pub type ComposeReader = fn(&Path) -> Result<Vec<ComposeService>, Invalid>;
 
 /// A service of a Compose file that keeps running.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -60,6 +60,7 @@ mod fault_target;
 mod footprint;
 mod format;
 mod gate;
+mod invalid;
 mod iterations;
 mod keys;
 mod load;
@@ -98,6 +99,7 @@ pub use fault_target::{FaultTarget, SelectorKeys, overlap_by_name};
 pub use footprint::{Access, Footprint, Touch};
 pub use format::{Explanation, Format, Plugin, RestoreError};
 pub use gate::{GateError, parse_gate};
+pub use invalid::Invalid;
 pub use iterations::Iterations;
 pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,

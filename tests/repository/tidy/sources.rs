@@ -176,7 +176,7 @@ fn string_errors(file: &File) -> Vec<String> {
         Regex::new(r"(?ms)^ *pub (const |async )?(fn|type) [^{;]*|^pub trait .*?^\}").unwrap()
     });
     static FAILS: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"Result<[^{;=]*, \(?String\)?>[^>]").unwrap());
+        LazyLock::new(|| Regex::new(r"Result<[^{;=]*, (String|\([^()]*String\))>[ \n;)]").unwrap());
     if !file.is_rust() || !file.path.contains("/src/") {
         return Vec::new();
     }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Map, json};
+use tally_config::Invalid;
 use tally_config::Url;
 use tally_openapi::{Amount, Imported, LeftOut, MAX_BYTES, Settings, Unreadable};
 use tally_output::{CommandError, Exit, Output};
@@ -60,7 +61,8 @@ fn settings(args: &Import, served_by: Option<String>) -> Result<Settings, TableE
         }
     };
     if let Some(url) = &args.url {
-        Url::parse(url).map_err(|(problem, help)| TableError::new(format!("--url: {problem}"), help))?;
+        Url::parse(url)
+            .map_err(|Invalid { problem, help }| TableError::new(format!("--url: {problem}"), help))?;
     }
     // A run starts the command beside the experiment, and the user has written it for the current directory.
     let is_elsewhere = args

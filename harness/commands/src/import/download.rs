@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tally_clients::{FetchError, fetch};
+use tally_config::Invalid;
 use tally_config::{Experiment, Url};
 use tally_load::address;
 use tally_request::Scope;
@@ -21,7 +22,7 @@ pub(super) fn is_url(source: &str) -> bool {
 
 /// The origin of `url`, and the text that it returns. No redirect is followed, because that could leave the host.
 pub(super) fn download(url: &str, allowed_hosts: &[String]) -> Result<(String, String), TableError> {
-    let url = Url::parse(url).map_err(|(problem, help)| TableError::new(problem, help))?;
+    let url = Url::parse(url).map_err(|Invalid { problem, help }| TableError::new(problem, help))?;
     let scheme = if url.secure { "https" } else { "http" };
     let origin = format!("{scheme}://{}", url.authority());
     let experiment = as_experiment(&origin, allowed_hosts)?;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tally_config::Invalid;
 use tally_config::{Experiment, MAX_FILE_BYTES, Url};
 use tally_output::CommandError;
 use tally_request::Template;
@@ -150,7 +151,7 @@ fn target_table(
     connection: &ConnectionOptions,
 ) -> Result<Value, CommandError> {
     let url = Url::parse(origin)
-        .map_err(|(problem, help)| CommandError::refusal(format!("`{origin}`: {problem}"), help))?;
+        .map_err(|Invalid { problem, help }| CommandError::refusal(format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));

@@ -5,6 +5,7 @@ mod service;
 
 use std::path::Path;
 
+use tally_config::Invalid;
 use tally_output::{CommandError, Output};
 
 use crate::experiment_file::text;
@@ -23,7 +24,7 @@ pub(super) fn experiment(file: &Path, directory: &Path, output: &Output) -> Resu
         None => file.to_owned(),
     };
     let described = tally_container_target::describe_compose(&source)
-        .map_err(|(problem, help)| CommandError::refusal(problem, help))?;
+        .map_err(|Invalid { problem, help }| CommandError::refusal(problem, help))?;
     if described.is_empty() {
         return Err(CommandError::refusal(
             format!("{} starts no service", file.display()),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::program::{FIXED_PORTS, MAX_NODES, unknown_name};
 use super::{Port, Ports, Program, Service, WorkloadKind};
+use crate::Invalid;
 use crate::compose::ComposeService;
 use crate::diagnose::Diagnostics;
 use crate::keys;
@@ -230,9 +231,9 @@ fn compose_nodes(
 ) -> Vec<(String, Program)> {
     let parsed = match &file.compose {
         Some((read, folder)) => read(&folder.join(path)),
-        None => Err((
-            "this command reads no Compose files".to_owned(),
-            "use `tally run`".to_owned(),
+        None => Err(Invalid::new(
+            "this command reads no Compose files",
+            "use `tally run`",
         )),
     };
     let checked = parsed.and_then(|compose_services| {
@@ -242,7 +243,7 @@ fn compose_nodes(
             .sum::<usize>()
         {
             1..=MAX_NODES => Ok(compose_services),
-            count => Err((
+            count => Err(Invalid::new(
                 format!("it has {count} containers"),
                 format!("Tally takes 1 to {MAX_NODES}; COMPOSE_PROFILES enables profiles"),
             )),
@@ -250,9 +251,9 @@ fn compose_nodes(
     });
     let compose_services = match checked {
         Ok(compose_services) => compose_services,
-        Err((message, help)) => {
+        Err(Invalid { problem, help }) => {
             target
-                .invalid("compose", "F0507", message, diagnostics)
+                .invalid("compose", "F0507", problem, diagnostics)
                 .label("this file")
                 .help(help);
             return Vec::new();

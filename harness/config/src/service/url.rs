@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::database_url::{DatabaseUrl, expand};
+use crate::Invalid;
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue};
 
@@ -49,13 +50,13 @@ impl Url {
     ///
     /// # Errors
     /// What is wrong, and what to write.
-    pub fn parse(text: &str) -> Result<Self, (String, String)> {
+    pub fn parse(text: &str) -> Result<Self, Invalid> {
         Self::parse_with(text, None)
     }
 
     /// `other_scheme` is the name and default port of a scheme that is allowed beside those of HTTP and gRPC.
-    fn parse_with(text: &str, other_scheme: Option<(&str, u16)>) -> Result<Self, (String, String)> {
-        let error = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
+    fn parse_with(text: &str, other_scheme: Option<(&str, u16)>) -> Result<Self, Invalid> {
+        let error = |what: &str, help: &str| Err(Invalid::new(what, help));
         let example = "write `http://127.0.0.1:8080`";
         let with_scheme = if text.contains("://") {
             text.to_owned()
@@ -144,7 +145,7 @@ impl FromValue for Url {
                 // A driver may speak any protocol.
                 (scheme.is_called(name) || field.parent.has("driver")).then_some((name, scheme.port))
             });
-            Self::parse_with(&text, other_scheme)
+            Self::parse_with(&text, other_scheme).map_err(|invalid| (invalid.problem, invalid.help))
         });
         url.map_err(|(message, help)| {
             diagnostics
@@ -176,7 +177,7 @@ impl TryFrom<String> for Url {
         let (valid, masked) = text.split_at(text.find("{{").unwrap_or(text.len()));
         let mut url = Self::parse(valid)
             .or_else(|_| Self::parse_with(valid, other_scheme))
-            .map_err(|(problem, _)| problem)?;
+            .map_err(|invalid| invalid.problem)?;
         url.path.push_str(masked);
         Ok(url)
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Invalid;
 use crate::diagnose::Diagnostics;
 use crate::keys;
 use crate::keys::{Field, FromValue, Kind, Reader, defaults};
@@ -223,9 +224,9 @@ impl WorkloadName {
     ///
     /// # Errors
     /// What is wrong, and what to write.
-    pub fn parse(text: &str) -> Result<Self, (String, String)> {
+    pub fn parse(text: &str) -> Result<Self, Invalid> {
         let example = "write namespace, kind and name: `shop/deployment/checkout`";
-        let error = |what: String| Err((what, example.to_owned()));
+        let error = |what: String| Err(Invalid::new(what, example));
         // A label selector may itself contain slashes: `db/pods/cnpg.io/cluster=pg`.
         if let [namespace, "pods", labels] = text.splitn(3, '/').collect::<Vec<_>>()[..]
             && is_kubernetes_name(namespace)
@@ -280,9 +281,9 @@ fn is_kubernetes_name(text: &str) -> bool {
 impl FromValue for WorkloadName {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let name = Self::parse(field.text(diagnostics)?);
-        name.map_err(|(message, help)| {
+        name.map_err(|Invalid { problem, help }| {
             diagnostics
-                .at(&field.node.place, "F0301", message)
+                .at(&field.node.place, "F0301", problem)
                 .label("here")
                 .help(help)
         })
@@ -301,7 +302,7 @@ impl TryFrom<String> for WorkloadName {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).map_err(|(problem, _)| problem)
+        Self::parse(&text).map_err(|invalid| invalid.problem)
     }
 }
 

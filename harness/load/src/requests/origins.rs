@@ -20,7 +20,7 @@ pub(crate) fn url(origin: &Template, scope: &Scope) -> Result<Url, TrialError> {
     } else {
         bound.fixed()
     };
-    Url::parse(text.unwrap_or_default()).map_err(invalid)
+    Url::parse(text.unwrap_or_default()).map_err(|error| invalid((error.problem, error.help)))
 }
 
 /// The distinct origins of all steps.

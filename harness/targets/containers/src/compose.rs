@@ -41,7 +41,7 @@ use survey::Survey;
 
 fn read_compose_file(service: &Service, compose: &Compose) -> Result<ComposeFile, TrialError> {
     ComposeFile::read(&service.folder.join(&compose.file))
-        .map_err(|(what, help)| TrialError::input(what, help))
+        .map_err(|invalid| TrialError::input(invalid.problem, invalid.help))
 }
 
 /// Registers the secrets of the experiment's Compose file, if it has one. `runs` is the folder that its runs

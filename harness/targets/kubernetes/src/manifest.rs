@@ -5,6 +5,7 @@ use std::path::Path;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use serde_json::Value;
+use tally_config::Invalid;
 use tally_config::Workload;
 use tally_trial::TrialError;
 
@@ -28,11 +29,11 @@ pub(crate) fn text(file: &Path) -> Result<String, TrialError> {
 ///
 /// # Errors
 /// If it describes none, with what to write.
-pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
+pub fn autoscaler_spec(text: &str) -> Result<Value, Invalid> {
     let mut document = parse_autoscaler(text)?;
     if document["kind"] == "ScaledObject" {
         let help = "name the HorizontalPodAutoscaler that KEDA makes of it, or try --policy keda";
-        return Err(("a ScaledObject cannot be modelled".to_owned(), help.to_owned()));
+        return Err(Invalid::new("a ScaledObject cannot be modelled", help));
     }
     Ok(document["spec"].take())
 }
@@ -48,20 +49,13 @@ pub fn mentions_scaled_object(file: &Path) -> bool {
     text(file).is_ok_and(|text| text.contains("ScaledObject"))
 }
 
-/// Parses a manifest, which must hold exactly one ScaledObject or version 2 HPA. An error is the problem and its remedy.
-fn parse_autoscaler(text: &str) -> Result<Value, (String, String)> {
-    let documents: Vec<Value> = serde_saphyr::from_multiple(text).map_err(|error| {
-        (
-            format!("this is not valid YAML: {error}"),
-            MANIFEST_HELP.to_owned(),
-        )
-    })?;
+/// Parses a manifest, which must hold exactly one ScaledObject or version 2 HPA.
+fn parse_autoscaler(text: &str) -> Result<Value, Invalid> {
+    let documents: Vec<Value> = serde_saphyr::from_multiple(text)
+        .map_err(|error| Invalid::new(format!("this is not valid YAML: {error}"), MANIFEST_HELP))?;
     let mut documents = documents.into_iter().filter(|document| !document.is_null());
     let (Some(document), None) = (documents.next(), documents.next()) else {
-        return Err((
-            "it must have exactly one object".to_owned(),
-            MANIFEST_HELP.to_owned(),
-        ));
+        return Err(Invalid::new("it must have exactly one object", MANIFEST_HELP));
     };
     let printable_field = |key: &str| {
         document[key]
@@ -75,15 +69,15 @@ fn parse_autoscaler(text: &str) -> Result<Value, (String, String)> {
         return Ok(document);
     }
     if kind != "HorizontalPodAutoscaler" {
-        return Err((
+        return Err(Invalid::new(
             format!("`{kind}` is neither a HorizontalPodAutoscaler nor a ScaledObject"),
-            "only the autoscaler of a workload can be changed for a trial".to_owned(),
+            "only the autoscaler of a workload can be changed for a trial",
         ));
     }
     if !matches!(version.as_str(), "autoscaling/v2" | "autoscaling/v2beta2") {
-        return Err((
+        return Err(Invalid::new(
             format!("version `{version}` has other fields"),
-            "write it as `apiVersion: autoscaling/v2`, with `metrics`".to_owned(),
+            "write it as `apiVersion: autoscaling/v2`, with `metrics`",
         ));
     }
     Ok(document)
@@ -111,7 +105,7 @@ pub(crate) fn read(
 
     let document = match parse_autoscaler(text) {
         Ok(document) => document,
-        Err((what, help)) => return invalid(what, help),
+        Err(Invalid { problem, help }) => return invalid(problem, help),
     };
     let Ok(mut wanted) = serde_json::from_value::<DynamicObject>(document) else {
         return invalid(

@@ -131,7 +131,9 @@ impl FromValue for Addressed {
                 "their only placeholders are `env.VARIABLE` and `port.NAME`".to_owned(),
             ))
         } else if origin.names().next().is_none() {
-            Url::parse(origin.text()).err()
+            Url::parse(origin.text())
+                .err()
+                .map(|invalid| (invalid.problem, invalid.help))
         } else {
             // It cannot be parsed until its placeholders have values.
             None

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 use tally_config::ComposeService;
+use tally_config::Invalid;
 
 use super::rejection;
 use crate::command::{output, run_with_timeout};
@@ -60,7 +61,7 @@ pub(super) fn directory_of(path: &Path) -> PathBuf {
 ///
 /// # Errors
 /// Why Compose cannot read it, and the remedy.
-pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, (String, String)> {
+pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, Invalid> {
     Ok(describe_compose(path)?
         .into_iter()
         .map(|(service, _)| service)
@@ -71,7 +72,7 @@ pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, (String, Str
 ///
 /// # Errors
 /// Why Compose cannot read the file, and the remedy.
-pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (String, String)> {
+pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, Invalid> {
     let file = ComposeFile::read(path)?;
     let is_job = |name: &str| {
         file.entries_of("services")
@@ -99,16 +100,16 @@ pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (St
 pub(super) struct ComposeFile(pub(super) Value);
 
 impl ComposeFile {
-    /// Resolves the file with `docker compose config`. The error is a message and its remedy.
-    pub(super) fn read(path: &Path) -> Result<Self, (String, String)> {
+    /// Resolves the file with `docker compose config`.
+    pub(super) fn read(path: &Path) -> Result<Self, Invalid> {
         if let Err(error) = path.metadata() {
-            return Err((
+            return Err(Invalid::new(
                 format!("{} cannot be read: {error}", path.display()),
-                "names of files are relative to the experiment".to_owned(),
+                "names of files are relative to the experiment",
             ));
         }
         let mut command =
-            compose(path).map_err(|why| (why, "see docs.docker.com/compose/install".to_owned()))?;
+            compose(path).map_err(|why| Invalid::new(why, "see docs.docker.com/compose/install"))?;
         let resolved = run_with_timeout(command.args(["config", "--format", "json"]))
             .map_err(|error| error.to_string())
             .and_then(|printed| {
@@ -120,9 +121,9 @@ impl ComposeFile {
                 serde_json::from_str(&text).map_err(|error| error.to_string())
             });
         resolved.map(Self).map_err(|why| {
-            (
+            Invalid::new(
                 format!("Compose cannot read {}: {why}", path.display()),
-                "`docker compose config` checks it".to_owned(),
+                "`docker compose config` checks it",
             )
         })
     }
