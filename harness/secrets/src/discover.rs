@@ -134,6 +134,8 @@ fn possible_credentials<'a>(experiment: &'a Value, texts: &[&'a str]) -> (Pairs<
         let is_ambiguous = |name: &str| ["key", "code", "sig", "auth", "ticket"].contains(&name);
         let query = text.split_once('?').map_or("", |(_, query)| query);
         let parameters = query.split('&').filter_map(|field| field.split_once('='));
+        let logins = (parameters.clone()).filter(|(name, _)| ["login", "user", "credentials"].contains(name));
+        fields.extend(logins.filter_map(|(_, pair)| Some(("password", pair.split_once(':')?.1))));
         fields.extend(
             parameters.filter(|(name, value)| is_ambiguous(name) && !value.contains([' ', '"', '\''])),
         );
@@ -354,6 +356,26 @@ mod tests {
             "{{ env.HOST }} {{ env.UNSET }} http://127.0.0.1",
         ]);
         assert_eq!(found(&experiment, &environment), ["DB_PASS=root", "X=opensesame"]);
+    }
+
+    #[test]
+    fn a_credential_that_is_an_operand_becomes_a_variable() {
+        let texts = [
+            "Basic {{ 'ann:Wq7hunter2pass' | base64 }}",
+            "{{ id | hmac_sha256('Zr4Lm9Xc2Vb8') }}",
+            "GET /?login=ann:Hd3Wf6Tg1Ys0",
+        ];
+        let experiment =
+            json!({ "headers": [["authorization", texts[0]], ["x-a", texts[1]]], "request": texts[2] });
+        let masker = crate::masker::Masker::new(discover(&experiment, &[], &|_| None, ""));
+        assert_eq!(
+            texts.map(|text| masker.mask_text(text, crate::masker::Words::Masked)),
+            [
+                "Basic {{ env.TALLY_AUTHORIZATION | base64 }}",
+                "{{ id | hmac_sha256(env.TALLY_KEY) }}",
+                "GET /?login=ann:{{ env.TALLY_PASSWORD }}"
+            ]
+        );
     }
 
     #[test]

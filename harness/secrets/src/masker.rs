@@ -105,7 +105,11 @@ impl Masker {
                 continue;
             }
             let written = &bytes[place.clone()];
-            if written == pattern.text.as_bytes() {
+            if is_operand(bytes, place.clone()) {
+                // Placeholders do not nest, and the stored experiment has to run.
+                let name = pattern.placeholder.trim_matches(['{', '}', ' ']);
+                masked.replace(place.start - 1..place.end + 1, name.as_bytes());
+            } else if written == pattern.text.as_bytes() {
                 masked.replace(place, pattern.placeholder.as_bytes());
             } else {
                 masked.replace(
@@ -201,6 +205,16 @@ fn may_be_tally_name(quoted_key: &[u8], text: &str) -> bool {
         && text
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || "-_:#".contains(c))
+}
+
+/// Whether `range` is all of a quoted text that begins a placeholder, or is the key of an HMAC.
+fn is_operand(bytes: &[u8], range: Range<usize>) -> bool {
+    let ([before @ .., open @ (b'\'' | b'"')], [close, ..]) = (&bytes[..range.start], &bytes[range.end..])
+    else {
+        return false;
+    };
+    let openings = ["{{", "hmac_sha1(", "hmac_sha256(", "hmac_sha512("];
+    open == close && (openings.iter()).any(|opening| before.trim_ascii_end().ends_with(opening.as_bytes()))
 }
 
 /// Whether no letter or digit touches `range`, other than that of an escape such as `%20` or `\n` before it.

@@ -38,6 +38,7 @@ impl<'a> Sources<'a> {
             pending.extend(values.map(|value| ("password", value)));
 
             for name in signing_keys(text) {
+                found.literals.extend(unquoted(name).map(|key| ("key", key)));
                 let is_new = found.names.insert(name);
                 if is_new {
                     pending.extend(values_of(name, &assignments));
@@ -55,6 +56,7 @@ impl<'a> Sources<'a> {
                     found.literals.push((owner, part));
                 }
                 for name in placeholders(part) {
+                    found.literals.extend(unquoted(name).map(|text| (owner, text)));
                     let is_new = found.names.insert(name);
                     if is_new {
                         pending.extend(values_of(name, &assignments));
@@ -89,6 +91,15 @@ fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     insides
         .filter(|inside| signing_keys(inside).next().is_none())
         .filter_map(|inside| Some(inside.split('|').next()?.trim()))
+}
+
+/// The text of an operand that is written out, as in `{{ 'ann:hunter2' | base64 }}`.
+fn unquoted(operand: &str) -> Option<&str> {
+    let quote = operand
+        .chars()
+        .next()
+        .filter(|first| matches!(first, '\'' | '"'))?;
+    operand[1..].strip_suffix(quote)
 }
 
 /// What looks like a password between the placeholders of `template`, as in `{{ user }}-Xk29qLm`.
