@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, service_turn};
@@ -100,5 +101,31 @@ fn large_responses_are_checked_like_small_ones() {
             said.contains("36 of 40 requests succeeded") && !said.contains("0123456789"),
             "{said}"
         );
+    }
+}
+
+#[test]
+fn a_row_that_the_service_is_slow_on_is_not_starved() {
+    let _turn = service_turn();
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        if !request.starts_with("GET /bad ") {
+            return response("200 OK", "", b"");
+        }
+        std::thread::sleep(Duration::from_millis(100));
+        response("504 Late", "", b"")
+    });
+    for division in [&["--set", "target.threads=2"][..], &["--agents", "2"]] {
+        let sandbox = Sandbox::new();
+        sandbox.write("rows.csv", "name,id\na,1\nb,2\nc,3\nbad,4\n");
+        let text = format!(
+            "version = 1\nname = 'rows'\nphases = {{ warmup = '0s', measure = '2s' }}\ntarget.url = 'http://{}'\n\
+             [[load]]\nname = 'read'\nusers = 4\ndata = 'rows.csv'\nrequest = 'GET /{{{{ row.name }}}}'\n\
+             [[expect]]\nthat = 'success_rate >= 90%'\n",
+            server.address
+        );
+        let file = sandbox.write("rows.toml", &text);
+        sandbox
+            .tally(&[&["run", &file], division].concat())
+            .expect_of_run(1);
     }
 }

@@ -55,11 +55,21 @@ impl Share {
         total / users * self.len(users) + self.len(total % users)
     }
 
-    /// Like [`Self::nth`] for the iterations of [`Self::len_by_users`]. This part must have one of the `users`.
+    /// Like [`Self::nth`] for the `total` iterations of [`Self::len_by_users`]. This part must have one of the `users`.
+    ///
+    /// Each complete round is rotated. Otherwise a part could get the same rows of a table for ever, and since parts run at their own
+    /// pace, those that the service is slow on would be sent far too seldom.
     #[inline]
-    pub const fn nth_by_users(self, position: u64, users: u64) -> u64 {
+    pub const fn nth_by_users(self, position: u64, users: u64, total: u64) -> u64 {
+        /// 2^64 divided by the golden ratio. Its multiples are spread evenly over any arithmetic sequence of rounds.
+        const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
         let own = self.len(users);
-        position / own * users + self.nth(position % own)
+        let (round, place) = (position / own, self.nth(position % own));
+        if round >= total / users {
+            return round * users + place;
+        }
+        let rotation = ((round.wrapping_mul(GOLDEN) >> 32) * users) >> 32;
+        round * users + (place + rotation) % users
     }
 
     /// This part divided into `pieces` interleaved ones.
@@ -103,10 +113,30 @@ mod tests {
 
         #[test]
         fn all_parts_have_every_iteration_once(total in 0_u64..2_000, of in 1_u32..9, users in 1_u64..20) {
-            let of_part = |part: Share| (0..part.len_by_users(total, users)).map(move |place| part.nth_by_users(place, users));
+            let of_part = |part: Share| (0..part.len_by_users(total, users)).map(move |place| part.nth_by_users(place, users, total));
             let mut union: Vec<u64> = Share::ALL.split(of).flat_map(of_part).collect();
             union.sort_unstable();
             prop_assert_eq!(union, (0..total).collect::<Vec<_>>());
+        }
+    }
+
+    /// However far each part gets, the load has its mix of rows.
+    #[test]
+    fn each_part_takes_every_row_about_equally_often() {
+        for (parts, users) in [(2, 4), (4, 4), (4, 9), (3, 12), (8, 16)] {
+            for (part, rows) in Share::ALL
+                .split(parts)
+                .flat_map(|part| (2..13).map(move |rows| (part, rows)))
+            {
+                let mut counts = vec![0_u64; rows as usize];
+                for position in 0..6_000 {
+                    counts[(part.nth_by_users(position, users, u64::MAX) % rows) as usize] += 1;
+                }
+                let is_even = counts
+                    .iter()
+                    .all(|count| (count * rows).abs_diff(6_000) < 6_000 / 5);
+                assert!(is_even, "{part:?} of {users} users: {counts:?}");
+            }
         }
     }
 

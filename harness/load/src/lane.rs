@@ -41,6 +41,12 @@ impl<'a> Numbers<'a> {
         }
     }
 
+    /// How many numbers each load with a run of its own has beyond the schedule.
+    fn per_dedicated_load(&self) -> u64 {
+        let unused = MAX_CLOSED_SERVICE.min(u32::MAX - self.schedule_len);
+        u64::from(unused) / self.dedicated_loads.len() as u64
+    }
+
     /// Whether two loads are sent by the same run.
     pub(crate) fn share_connections(&self, one: u16, other: u16) -> bool {
         one == other || !(self.dedicated_loads.contains(&one) || self.dedicated_loads.contains(&other))
@@ -73,6 +79,8 @@ pub(crate) struct Requests<'a> {
     dedicated_index: Option<usize>,
     /// The part of the load that this run sends.
     pub(crate) share: Share,
+    /// The most iterations that its closed loop can have, in all shares; 0 for an open loop.
+    closed_total: u64,
     /// The fixed think time of a closed load, in nanoseconds.
     pub(crate) think: u64,
     /// Set if this run continues a load past its planned end. It then replaces the schedule.
@@ -95,6 +103,14 @@ impl<'a> Requests<'a> {
                 numbers,
                 dedicated_index,
                 share,
+                closed_total: closed.map_or(0, |closed| {
+                    let load = loads.load(closed.load as u16);
+                    let planned = load
+                        .iterations
+                        .count(&numbers.plan.loads[closed.load as usize].pattern);
+                    let limits = [planned, load.max_iterations()].into_iter().flatten();
+                    limits.fold(numbers.per_dedicated_load(), u64::min)
+                }),
                 think: closed.map_or(0, |closed| closed.think),
                 overtime: None,
             }
@@ -139,6 +155,7 @@ impl<'a> Requests<'a> {
             numbers,
             dedicated_index: None,
             share: Share::ALL,
+            closed_total: 0,
             think: closed.map_or(0, |closed| closed.think),
             overtime: Some(overtime),
         }
@@ -188,7 +205,8 @@ impl<'a> Requests<'a> {
         if self.share == Share::ALL {
             return position;
         }
-        self.share.nth_by_users(position, self.all_users())
+        self.share
+            .nth_by_users(position, self.all_users(), self.closed_total)
     }
 
     pub(crate) fn mode(&self) -> Loop {
@@ -214,9 +232,7 @@ impl Source for Requests<'_> {
         let Some(load) = self.load().map(|load| self.loads.load(load)) else {
             return self.share.len(self.numbers.shared.count()) as usize;
         };
-        let unused_numbers = u32::MAX - self.numbers.schedule_len;
-        let max_requests =
-            u64::from(MAX_CLOSED_SERVICE.min(unused_numbers)) / self.numbers.dedicated_loads.len() as u64;
+        let max_requests = self.numbers.per_dedicated_load();
         // Users count their rows themselves, because an iteration may have several requests.
         let iteration_limit = if load.has_users {
             None
