@@ -146,6 +146,7 @@ fn a_standard_error_is_no_success_unless_a_check_expects_it() {
         (JSON_RPC, call, 1),
         (GRAPHQL, expected.as_str(), 0),
         (r#"{"data": {"errors": []}}"#, call, 0),
+        (r#"{"data": null, "\u0065rrors": [{"message": "away"}]}"#, call, 1),
     ] {
         let done = run(&Sandbox::new(), &store(body, |_, _| true), load, UNHURRIED).expect_of_run(code);
         if code == 1 {

@@ -114,8 +114,11 @@ impl PreparedRequest {
             return None;
         }
         let field = self.decode(response, Duration::ZERO, |view| {
-            // The search matches `"error"` and `"errors"`, and saves parsing most bodies.
-            if view.text().contains("\"error") {
+            // The search matches `"error"` and `"errors"`, and saves parsing most bodies. JSON may also escape their letters.
+            let text = view.text();
+            let has_escaped_letter =
+                || text.contains('\\') && (text.contains("\\u006") || text.contains("\\u007"));
+            if text.contains("\"error") || has_escaped_letter() {
                 error_field(view.json()?)
             } else {
                 None
