@@ -14,6 +14,7 @@ pub(crate) mod program;
 mod read_back_check;
 pub(crate) mod reply_forms;
 pub(crate) mod sample_replies;
+pub(crate) mod secret_sources;
 pub(crate) mod steps;
 pub(crate) mod table;
 mod tolerances;

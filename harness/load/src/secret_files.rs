@@ -8,7 +8,7 @@ use tally_secrets::{discover, has_credential, learn_captured, learn_value};
 
 use crate::body_files::searchable;
 use crate::inputs::{Input, read_without_plan};
-use crate::requests::steps::secret_columns;
+use crate::requests::secret_sources::secret_columns;
 
 /// How many rows of a table have their credentials masked in logs. More would crowd out the tokens of logins.
 const MAX_LEARNED_ROWS: usize = 50_000;

@@ -83,11 +83,15 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
         let why = format!("the status is {status}, which does not say whether the write is there");
         let is_redirect = matches!(status, Status::Http(301..=303 | 307 | 308));
         let hint = if is_redirect {
-            " (`redirects` in [target] follows it)"
+            " (`redirects` in [target] follows it)".to_owned()
+        } else if status.leaves_existence_unknown() || !matches!(status, Status::Http(400..)) {
+            String::new()
         } else {
-            ""
+            format!(
+                " (if it means \"not found\", begin the check with `(status == 200 || status == {status}) &&`)"
+            )
         };
-        return (Found::Unknown, why + hint);
+        return (Found::Unknown, why + &hint);
     }
 
     let judge = |took| {

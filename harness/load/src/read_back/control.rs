@@ -128,34 +128,26 @@ impl Reader<'_> {
         n: u64,
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
-        subject.with_values(|values| self.with_unwritten_values(subject.check, values, n, use_values))
+        subject.with_values(|values| {
+            self.with_unwritten_values((subject.load, subject.check), values, n, use_values)
+        })
     }
 
     /// Makes up the values of an item that was never written: a copy of `values` with the number `n` and with unused ids.
     /// `use_values` gets that copy, and whether the check's request is then valid and names another item.
     pub(super) fn with_unwritten_values<T>(
         &self,
-        check: &ReadBackCheck,
+        (load, check): (&BoundLoad, &ReadBackCheck),
         values: &Values<'_>,
         n: u64,
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         let mut id = String::new();
         self.loads.write_id(n, &mut id);
-        let mut names_other_item = check
-            .item_placeholders
-            .iter()
-            .any(|name| matches!(name, Name::Id | Name::Number));
-        let mut variables = values.variables.to_vec();
-        for &index in &check.key_variables {
-            let Some(cell) = values.variables.get(index) else {
-                continue;
-            };
-            if let Some(text) = unwritten_id(cell.text()) {
-                variables[index] = Cell::new(text, cell.kind());
-                names_other_item = true;
-            }
-        }
+        let variables = unwritten_variables((load, check), values, (&id, n));
+        let has_other_key = |&key: &usize| variables.get(key) != values.variables.get(key);
+        let names_other_item = check.key_variables.iter().any(has_other_key)
+            || (check.item_placeholders.iter()).any(|name| matches!(name, Name::Id | Name::Number));
         let values = Values {
             id: &id,
             n,
@@ -220,6 +212,54 @@ impl Reader<'_> {
         record.transcript = Some(Transcript { request, response });
         (record, empty.map_or(EmptyReply::Kept, EmptyReply::Missing))
     }
+}
+
+/// The variables of an iteration with this `id` and `n` that never ran, made from the `real` values of one that did.
+///
+/// They relate to each other as real ones do. Otherwise the check would seek something else than it asks for, and miss an item
+/// although it passes for any reply that repeats the key.
+fn unwritten_variables(
+    (load, check): (&BoundLoad, &ReadBackCheck),
+    real: &Values<'_>,
+    (id, n): (&str, u64),
+) -> Vec<Cell> {
+    let mut variables = real.variables.to_vec();
+    let Some(scenario) = &load.scenario else {
+        return variables;
+    };
+    let make_up = |variables: &mut [Cell], index: usize| {
+        let cell = &real.variables[index];
+        if variables[index] == *cell
+            && let Some(text) = unwritten_id(cell.text())
+        {
+            variables[index] = Cell::new(text, cell.kind());
+        }
+    };
+    let derive = |variables: &mut Vec<Cell>| {
+        // Of several assignments to a variable, the one counts that gives its real value.
+        let assignments = scenario.iteration_assignments();
+        for assignment in assignments.filter(|it| it.value(real) == real.variables[it.variable]) {
+            let value = assignment.value(&Values {
+                id,
+                n,
+                variables,
+                ..*real
+            });
+            if value != real.variables[assignment.variable] {
+                variables[assignment.variable] = value;
+            }
+        }
+    };
+
+    for &source in &check.key_sources {
+        make_up(&mut variables, source);
+    }
+    derive(&mut variables);
+    for &key in &check.key_variables {
+        make_up(&mut variables, key);
+    }
+    derive(&mut variables);
+    variables
 }
 
 /// Whether the check verifies a deletion, so that an item that was never written rightly passes it.

@@ -333,6 +333,7 @@ impl<'a> Rehearsal<'a> {
                     .sleep(BACK_OFF, &|| self.reader.cx.is_cancelled());
             }
         }
+        self.load.extra_logins.add(0, has_completed);
         Ok(has_completed
             && self
                 .writing_steps()

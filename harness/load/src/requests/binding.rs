@@ -157,7 +157,7 @@ impl BoundLoad {
         let with_values = templates
             .iter()
             .filter(|request| request.templates().flat_map(Template::names).next().is_some());
-        let secret_columns = steps::secret_columns(
+        let secret_columns = super::secret_sources::secret_columns(
             &rows.columns,
             &(searchable(with_values), &service.headers, &service.checks),
         );

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 pub(crate) struct ExtraLogins {
     /// Those that are not yet held against a user. A limit may count a failed one too.
     unclaimed: AtomicU32,
-    /// If none has, the login was refused before they could use anything up.
+    /// Whether one has led to a whole iteration. Otherwise the flow was refused before they could use anything up.
     has_one_worked: AtomicBool,
 }
 

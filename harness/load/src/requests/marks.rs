@@ -68,6 +68,13 @@ impl Sources {
         self.has_mark(variable) && self.templates_of(variable).all(is_lone_mark)
     }
 
+    /// The generated marks and captured values that `key` is or is made of.
+    pub(super) fn origins(&self, key: &[Name]) -> Vec<Name> {
+        let mut sources = self.with_sources(key.to_vec());
+        sources.retain(|name| self.is_generated_mark(name) || self.is_captured(name));
+        sources
+    }
+
     /// Whether every run sends the same `key`.
     pub(super) fn is_planned(&self, key: &[Name]) -> bool {
         let sources = self.with_sources(key.to_vec());

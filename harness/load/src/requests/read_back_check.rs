@@ -52,6 +52,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) item_placeholders: Vec<Name>,
     /// The variables among them that can change within an iteration.
     pub(crate) key_variables: Vec<usize>,
+    /// The variables that those are made of, as far as they are generated marks or captured.
+    pub(crate) key_sources: Vec<usize>,
     /// All variables that it uses.
     pub(crate) variables: Vec<usize>,
     /// Those of them that its request has.
@@ -214,6 +216,7 @@ impl ReadBackCheck {
             seeks_random_value: (sources.with_sources(varying(&sought)).iter())
                 .any(|name| matches!(name, Name::Generated(_))),
             key_variables: variable_indices(key.iter(), scope).collect(),
+            key_sources: variable_indices(sources.origins(&key).iter(), scope).collect(),
             variables: variable_indices(all_placeholders.iter(), scope).collect(),
             sent_variables: variable_indices(request_placeholders.iter(), scope).collect(),
             may_be_search: compares_unsent_value && !request_placeholders.iter().any(is_unique),

@@ -11,15 +11,16 @@ use tally_config::{COUNTERS, Group, Plan, Scenario, Service, Step, Url};
 use tally_request::{
     BoundCheck, Cell, CellType, CookieJar, Name, ParseError, Request, Scope, Template, Values, url_decode,
 };
-use tally_secrets::{credential_sources, is_credential_header, is_credential_variable, with_issued};
+use tally_secrets::{is_credential_variable, with_issued};
 use tally_trial::TrialError;
 
 use super::acceptance::Acceptance;
-use super::credentials::{SecretKeys, is_within};
+use super::credentials::SecretKeys;
 use super::items::{Item, Items, Session, Version};
 use super::marks::Sources;
 use super::origins;
 use super::program::{Instruction, Program};
+use super::secret_sources::{secret_columns, secret_keys, secret_variables};
 use super::variables::{Assignment, bind_assignments, variable_index, variable_indices};
 use super::websockets::SocketUses;
 use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
@@ -428,18 +429,25 @@ impl BoundScenario {
         })
     }
 
+    /// The assignments of an iteration, in the order of the file.
+    pub(crate) fn iteration_assignments(&self) -> impl Iterator<Item = &Assignment> {
+        let instructions =
+            &self.program.instructions[self.program.iteration_start..self.program.teardown_start];
+        let of_instructions = instructions.iter().flat_map(|instruction| match instruction {
+            Instruction::Set(set) => vec![&set[..]],
+            Instruction::Send(steps) => {
+                Vec::from_iter(self.steps[steps.clone()].iter().map(|step| &step.set[..]))
+            }
+            _ => Vec::new(),
+        });
+        self.set.iter().chain(of_instructions.flatten())
+    }
+
     /// What the variables of an iteration are made of.
     fn sources(&self, service: &Service) -> Sources {
         let name = |variable: usize| Name::Variable(self.names[variable].clone());
         let iteration = self.spec.login.end..self.spec.teardown;
-        let instructions =
-            &self.program.instructions[self.program.iteration_start..self.program.teardown_start];
-        let of_groups = instructions.iter().flat_map(|instruction| match instruction {
-            Instruction::Set(set) => &set[..],
-            _ => &[],
-        });
-        let of_steps = self.steps[iteration.clone()].iter().flat_map(|step| &step.set);
-        let assignments = self.set.iter().chain(of_steps).chain(of_groups);
+        let assignments = self.iteration_assignments();
         let captures = iteration.flat_map(|index| {
             let has_effect = self.spec.steps[index].effect.is_some();
             (self.steps[index].captures.iter()).map(move |(variable, _)| (name(*variable), has_effect))
@@ -620,82 +628,4 @@ impl BoundScenario {
     pub(crate) fn secrets_inside(&self, variable: usize, value: &Cell) -> Vec<String> {
         self.secret_keys.find(&self.names[variable], value.text())
     }
-}
-
-fn secret_keys(secrets: &[usize], definition: &serde_json::Value, scope: &Scope) -> SecretKeys {
-    let names: Vec<&str> = secrets
-        .iter()
-        .map(|index| scope.variables[*index].as_str())
-        .collect();
-    SecretKeys::new(&definition.to_string(), credential_sources(definition), &names)
-}
-
-/// The columns that have the name of a credential, or that the load's `definition` sends as one.
-pub(crate) fn secret_columns(columns: &[String], definition: &impl serde::Serialize) -> Vec<usize> {
-    if columns.is_empty() {
-        return Vec::new();
-    }
-    let definition = serde_json::to_value(definition).unwrap_or_default();
-    let sources = credential_sources(&definition);
-    let sent = (0..columns.len()).filter(|index| {
-        let placeholder = format!("row.{}", columns[*index]);
-        sources
-            .iter()
-            .any(|name| *name == "row" || name.eq_ignore_ascii_case(&placeholder))
-    });
-    Vec::from_iter(credential_indices(columns).chain(sent).collect::<BTreeSet<_>>())
-}
-
-/// The indices of the names that suggest a credential.
-fn credential_indices(names: &[String]) -> impl Iterator<Item = usize> {
-    (0..names.len()).filter(|index| is_credential_name(&names[*index]))
-}
-
-/// The variables that the login sets, that have the name of a credential, that copy a cookie, or that are sent as a credential.
-fn secret_variables(
-    spec: &Scenario,
-    requests: &[Request],
-    definition: &serde_json::Value,
-    scope: &Scope,
-) -> Vec<usize> {
-    let captures = spec.steps.iter().flat_map(|step| &step.captures);
-    let cookies = captures
-        .filter(|capture| capture.from.text().to_lowercase().contains("cookie"))
-        .map(|capture| &capture.name);
-    let from_login_or_cookie = spec.steps[spec.login.clone()]
-        .iter()
-        .flat_map(Step::variables)
-        .chain(cookies);
-
-    let headers = requests
-        .iter()
-        .flat_map(|request| &request.headers)
-        .filter(|(name, _)| is_credential_header(name));
-    let in_credential_headers = variable_indices(headers.flat_map(|(_, value)| value.names()), scope);
-
-    // A login need not be declared as one, nor its token be sent under a usual name.
-    let is_captured = |name: &&Name| {
-        let mut captures = spec.steps.iter().flat_map(|step| &step.captures);
-        captures.any(|capture| name.as_variable() == Some(capture.name.as_str()))
-    };
-    let headers = requests.iter().flat_map(|request| &request.headers);
-    let unknown_headers = headers.filter(|(name, _)| {
-        !tally_secrets::is_harmless_header(name) && !name.eq_ignore_ascii_case("referer")
-    });
-    let in_unknown_headers = unknown_headers
-        .flat_map(|(_, value)| value.names())
-        .filter(is_captured);
-
-    let sources = credential_sources(definition);
-    let sent_as_credentials = scope
-        .variables
-        .iter()
-        .filter(|name| sources.iter().any(|path| is_within(path, name)));
-    let all = from_login_or_cookie
-        .chain(sent_as_credentials)
-        .map(|name| variable_index(name, scope))
-        .chain(in_credential_headers)
-        .chain(variable_indices(in_unknown_headers, scope))
-        .chain(credential_indices(&scope.variables));
-    Vec::from_iter(all.collect::<BTreeSet<_>>())
 }

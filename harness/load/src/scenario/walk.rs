@@ -84,15 +84,11 @@ impl<'a> Walk<'a> {
     ) -> Result<Option<Session>, TrialError> {
         let cursor = Cursor::new(steps.scenario.program.login_start, session.draw);
         let mut walk = Self::new(steps, session, cursor);
-        let extra_logins = &steps.load.extra_logins;
-        extra_logins.add(steps.load.has_login().into(), false);
+        steps.load.extra_logins.add(steps.load.has_login().into(), false);
         for _ in 0..REHEARSED_REQUESTS {
             let step = match walk.next(transport, cx) {
                 Place::Step(step) => step,
-                Place::End => {
-                    extra_logins.add(0, true);
-                    return Ok(Some(walk.session));
-                }
+                Place::End => return Ok(Some(walk.session)),
                 Place::Stuck => break,
             };
             let Some((request, goes_on)) = walk.send(step, load, transport)? else {

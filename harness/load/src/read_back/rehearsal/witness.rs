@@ -353,15 +353,20 @@ impl<'a> Witness<'a> {
         }
         let session = item.values_for_read(version);
         let values = session.values(&item.load().rows);
-        reader.with_unwritten_values(check, &values, UNWRITTEN_NUMBER, |values, names_other_item| {
-            if names_other_item
-                && let Some(reply) = reader.read_extra(check, item.position, values)?
-                && outcome::found(check, &reply, values, None).0.is_miss()
-            {
-                familiar::note(&mut self.table, check, &reply, true);
-            }
-            Ok(())
-        })
+        reader.with_unwritten_values(
+            (item.load(), check),
+            &values,
+            UNWRITTEN_NUMBER,
+            |values, names_other_item| {
+                if names_other_item
+                    && let Some(reply) = reader.read_extra(check, item.position, values)?
+                    && outcome::found(check, &reply, values, None).0.is_miss()
+                {
+                    familiar::note(&mut self.table, check, &reply, true);
+                }
+                Ok(())
+            },
+        )
     }
 
     /// Whether the check needs the marks of the latest step's item, and `reply` has one. It must be in a second reply too, because

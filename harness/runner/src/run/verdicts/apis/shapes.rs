@@ -85,6 +85,8 @@ enum Key {
 enum Check {
     Title,
     Status,
+    /// Seeks the value from which the key is made, which the reply repeats even for a missing note.
+    Echo(&'static str),
     /// The titles of this many notes, from the newest or the oldest on.
     Page(usize, bool),
     /// Those of the load among this many notes in the order of a hash, and a cursor if there are more.
@@ -234,7 +236,22 @@ impl Shape {
             );
             return Self { flow, ..shape };
         }
-        shape
+        shape.sometimes_echoing()
+    }
+
+    fn sometimes_echoing(self) -> Self {
+        let sources = ["id", "uuid", "text(12)"];
+        match (self.key, self.check, self.flow) {
+            (Key::Uuid, Check::Status, Flow::Nothing | Flow::Recolours | Flow::Appends)
+                if self.seed % 2 == 1 =>
+            {
+                Self {
+                    check: Check::Echo(sources[self.seed as usize % 3]),
+                    ..self
+                }
+            }
+            _ => self,
+        }
     }
 
     fn text(&self) -> String {
@@ -258,6 +275,10 @@ impl Shape {
             )
         };
         let create = |keys: &str| match self.key {
+            Key::Uuid if let Check::Echo(source) = self.check => write(
+                "create/{{ key }}",
+                &format!("set.base = '{{{{ {source} }}}}'\nset.key = 'note-{{{{ base }}}}'"),
+            ),
             Key::Uuid => write("create/{{ key }}", &format!("set.key = '{{{{ uuid }}}}'\n{keys}")),
             Key::Number => write("create/{{ key }}", "set.key = '{{ n }}'"),
             Key::Serial if self.has_idempotency_keys => {
@@ -312,6 +333,8 @@ impl Shape {
                 "json('$.lines[*]') contains title && json('$.colour') == colour",
             ),
             Check::Status => ("/note/{{ key }}", "status == 200"),
+            Check::Echo("id") => ("/note/{{ key }}", "body contains id"),
+            Check::Echo(_) => ("/note/{{ key }}", "body contains base"),
             Check::FilteredPage(_) => ("/list", "json('$.items[*]') contains title"),
             Check::Page(..) => ("/list", "json('$[*]') contains title"),
         };
@@ -340,7 +363,10 @@ impl Shape {
             && self.refusal.is_none()
             && self.token_lifetime.is_none()
             && !(self.has_idempotency_keys && self.has_earlier_run)
-            && !matches!(self.check, Check::Page(..1_000, _) | Check::FilteredPage(_))
+            && !matches!(
+                self.check,
+                Check::Page(..1_000, _) | Check::FilteredPage(_) | Check::Echo(_)
+            )
     }
 }
 

@@ -228,3 +228,16 @@ fn random_values_that_an_earlier_run_has_left_are_no_evidence() {
         assert_eq!(verdict(&notes.run("later-1", defect)), expected, "{shape:?}");
     }
 }
+
+#[test]
+fn a_check_that_only_finds_the_source_of_its_key_again_proves_nothing() {
+    for source in ["id", "uuid", "text(12)"] {
+        let shape = Shape {
+            key: Key::Uuid,
+            check: Check::Echo(source),
+            ..plain(Flow::Nothing, 10)
+        };
+        let report = Notes::of(&shape).run("later-1", Some(Defect::RollsBack(5)));
+        assert_eq!(verdict(&report), Exit::Inconclusive, "{source}");
+    }
+}

@@ -240,6 +240,9 @@ impl<'a> Notes<'a> {
                 return (200, json!(titles));
             }
             (["list"], Check::FilteredPage(length)) => return (200, state.filtered_page(length)),
+            (["note", key], Check::Echo(_)) => {
+                return (200, json!({ "key": key, "exists": state.find(key).is_some() }));
+            }
             (["note", key], _) => {
                 return match state.find(key).and_then(|index| state.notes[index].real.as_ref()) {
                     Some((lines, _)) if matches!(self.shape.flow, Flow::Counts { .. }) => {
