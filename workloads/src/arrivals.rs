@@ -120,8 +120,14 @@ impl Iterator for Arrivals {
 
 /// Due time of request `i`, computed from the start every time so that no error accumulates.
 fn evenly_spaced_due(start: u64, rate: Rate, i: u64) -> Option<u64> {
-    let offset = (u128::from(i) * MICRO_RATE_SCALE).checked_div(u128::from(rate.micro()))?;
-    start.checked_add(u64::try_from(offset).ok()?)
+    // The whole nanoseconds of a gap and their remainder, since a division of 128 bits is slow, and round rates need none.
+    let (scale, rate) = (MICRO_RATE_SCALE as u64, rate.micro());
+    let (gap, remainder) = (scale.checked_div(rate)?, scale % rate);
+    let carried = match remainder {
+        0 => 0,
+        _ => (u128::from(i) * u128::from(remainder) / u128::from(rate)) as u64,
+    };
+    start.checked_add(i.checked_mul(gap)?)?.checked_add(carried)
 }
 
 /// Draws an exponential gap in nanoseconds; none at a rate of zero. The shift drops the variate's 32 fractional bits.
@@ -301,6 +307,13 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn an_even_due_time_is_the_exact_quotient(micro in 1_u64..1 << 45, shift in 0..45_u32, i in 0_u64..1 << 40) {
+            let micro = (micro >> shift).max(1);
+            let exact = u64::try_from(u128::from(i) * MICRO_RATE_SCALE / u128::from(micro)).ok();
+            prop_assert_eq!(evenly_spaced_due(0, Rate::from_micro(micro), i), exact);
+        }
+
         /// Whatever the rates: due times never decrease, end before the drain, and are as many as announced.
         #[test]
         fn arrivals_are_ordered_bounded_and_as_many_as_announced(

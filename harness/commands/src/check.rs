@@ -17,7 +17,8 @@ use tally_history::{Document, RunReader, RunStatus, describe_changes};
 use crate::global::Global;
 use tally_output::{CommandError, Exit, Output};
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
-use tally_runner::run::{Extent, check_options, excuse_interference, plan_of, recheck, verdict};
+use tally_runner::run::{Extent, check_options, excuse_interference, recheck, verdict};
+use tally_trial::plan_of;
 
 const NAMING_HELP: &str =
     "runs are named `latest`, `burst/latest`, or by their path; a history in a file needs --model";

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::json::Json;
+use crate::json::{Json, Validator};
 
 /// A list of the complete events, each with `event`, `id` and `data`. Data that is not JSON is a string.
 pub(crate) fn to_json(stream: &str) -> String {
@@ -12,6 +12,7 @@ pub(crate) fn to_json(stream: &str) -> String {
     let mut id = None;
     // Each line of data, with a line feed after it.
     let mut data = String::new();
+    let mut validator = Validator::default();
 
     for line in lines(stream) {
         let (field, value) = match line.bytes().position(|byte| byte == b':') {
@@ -23,7 +24,7 @@ pub(crate) fn to_json(stream: &str) -> String {
             // A blank line ends the event. Its id carries over to later events, as the standard requires.
             _ if line.is_empty() => {
                 if let Some(data) = data.strip_suffix('\n') {
-                    push_event(name, id, data, &mut list);
+                    push_event(name, id, data, &mut validator, &mut list);
                 }
                 name = "";
                 data.clear();
@@ -63,20 +64,23 @@ pub(crate) fn lines_to_json(stream: &str) -> Option<String> {
     Some(format!("[{}]", documents.join(",")))
 }
 
-fn push_event(name: &str, id: Option<&str>, data: &str, list: &mut String) {
+fn push_event(name: &str, id: Option<&str>, data: &str, validator: &mut Validator, list: &mut String) {
     list.push_str(if list == "[" {
         r#"{"event":"#
     } else {
         r#",{"event":"#
     });
-    push_string(if name.is_empty() { "message" } else { name }, list);
+    match name {
+        "" => list.push_str(r#""message""#),
+        name => push_string(name, list),
+    }
     list.push_str(r#","id":"#);
     match id {
         Some(id) => push_string(id, list),
         None => list.push_str("null"),
     }
     list.push_str(r#","data":"#);
-    if Json::parse(data).is_some() {
+    if validator.accepts(data) {
         list.push_str(data);
     } else {
         push_string(data, list);

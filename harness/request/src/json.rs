@@ -12,7 +12,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 pub(crate) use self::document::{Document, Node};
-pub(crate) use self::scan::ScanError;
+pub(crate) use self::scan::{ScanError, Validator};
 use crate::number::{Number, is_number};
 
 /// The nesting depth up to which two values are compared; also `serde_json`'s limit for a tree.

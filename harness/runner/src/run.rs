@@ -34,7 +34,7 @@ mod verdicts;
 mod warnings;
 mod watch;
 
-pub use checking::{check_options, plan_of};
+pub use checking::check_options;
 pub use claims::{Extent, of_checkers};
 pub use conclusion::Finished;
 pub use experiment::execute;

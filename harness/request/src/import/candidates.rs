@@ -1,6 +1,7 @@
 //! Finds the values in a recorded response that a later request may send back, such as a CSRF token in a hidden form
 //! field. For each *candidate* it can write the capture that extracts it in a replay.
 
+use core::fmt::NumBuffer;
 use std::sync::LazyLock;
 
 use regex::Regex;
@@ -92,7 +93,7 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
 /// Visits the strings of a JSON body, or the fields and assignments of any other.
 pub(super) fn in_body(body: &str, visit: Visit<'_>) {
     if let Ok(json) = serde_json::from_str(body) {
-        return in_json(&json, "value", "$", visit);
+        return in_json(&json, "value", &mut "$".to_owned(), visit);
     }
     for tag in TAG.iter().flat_map(|pattern| pattern.find_iter(body)) {
         in_tag(tag.as_str(), body, visit);
@@ -120,9 +121,10 @@ pub(super) fn in_body(body: &str, visit: Visit<'_>) {
 }
 
 /// Visits each string in `json`, which is the field `name` at the JSONPath `path`. The JSON parser limits the depth.
-fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
+fn in_json(json: &Value, name: &str, path: &mut String, visit: Visit<'_>) {
+    let length = path.len();
     match json {
-        _ if path.len() > MAX_NAME_BYTES => {}
+        _ if length > MAX_NAME_BYTES => {}
         Value::String(value) => visit(Candidate {
             name,
             value,
@@ -132,19 +134,22 @@ fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
         }),
         Value::Array(items) => {
             for (index, item) in items.iter().enumerate() {
-                in_json(item, name, &format!("{path}[{index}]"), visit);
+                path.extend(["[", index.format_into(&mut NumBuffer::new()), "]"]);
+                in_json(item, name, path, visit);
+                path.truncate(length);
             }
         }
         Value::Object(fields) => {
             for (name, value) in fields.iter().filter(|(name, _)| is_quotable(name)) {
                 let is_identifier = name.starts_with(|c: char| !c.is_ascii_digit())
                     && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-                let path = if is_identifier {
-                    format!("{path}.{name}")
+                path.extend(if is_identifier {
+                    [".", name, ""]
                 } else {
-                    format!("{path}[\"{name}\"]")
-                };
-                in_json(value, name, &path, visit);
+                    ["[\"", name, "\"]"]
+                });
+                in_json(value, name, path, visit);
+                path.truncate(length);
             }
         }
         _ => {}

@@ -5,7 +5,7 @@
 //! names. The recording is read twice: first for the values that its requests send, then for the responses that these
 //! came from.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use tally_secrets::{is_credential_field, is_credential_header};
 
@@ -35,7 +35,7 @@ struct Source {
 pub(super) struct Issued {
     current_request_index: usize,
     /// The first and the last request that send each value.
-    senders_by_value: BTreeMap<String, (usize, usize)>,
+    senders_by_value: HashMap<String, (usize, usize)>,
     /// The value of each cookie.
     cookies: BTreeMap<String, String>,
     /// Each value is listed twice: as it was set, and percent-decoded.

@@ -51,6 +51,25 @@ pub(super) fn scan(text: &[u8]) -> Result<Index, ScanError> {
     Ok(scanner.index)
 }
 
+/// Validates many short texts, with one buffer for all their tokens.
+#[derive(Debug, Default)]
+pub(crate) struct Validator(Vec<Token>);
+
+impl Validator {
+    pub(crate) fn accepts(&mut self, text: &str) -> bool {
+        self.0.clear();
+        let index = Index {
+            tokens: std::mem::take(&mut self.0),
+            is_extreme: false,
+        };
+        let text = text.as_bytes();
+        let mut scanner = Scanner { text, index };
+        let is_valid = u32::try_from(text.len()).is_ok() && scanner.document().is_some();
+        self.0 = scanner.index.tokens;
+        is_valid
+    }
+}
+
 /// Each method takes the offset at which its part begins, and returns the offset after it; none if the text is invalid.
 struct Scanner<'a> {
     text: &'a [u8],
@@ -122,7 +141,8 @@ impl Scanner<'_> {
     }
 
     /// In an object: the name of a member, and its colon.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "as for `string`")]
     fn name_if(&mut self, is_in_object: bool, at: usize) -> Option<usize> {
         if !is_in_object {
             return Some(at);

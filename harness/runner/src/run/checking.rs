@@ -2,7 +2,6 @@
 
 use tally_checkers::Options;
 use tally_config::Plan;
-use tally_history::{Result, RunReader, TrialReader};
 
 /// Every request of the plan must have a line, results given in the file are checked, and the plan's seed selects the
 /// sample to audit. How many requests a closed load sends depends on the responses, so they are not counted.
@@ -13,14 +12,6 @@ pub fn check_options(plan: &Plan) -> Options {
         seed: plan.seed,
         ..Options::default()
     }
-}
-
-/// The plan of a trial: its own, or that of the run.
-///
-/// # Errors
-/// If it cannot be read.
-pub fn plan_of(run: &RunReader, trial: &TrialReader) -> Result<Plan> {
-    trial.plan()?.map_or_else(|| run.plan(), Ok)
 }
 
 #[cfg(test)]

@@ -5,9 +5,9 @@ use tally_history::{FaultRecord, Result, RunReader, Timeline, TrialReader, read_
 use tally_output::Exit;
 use tally_reports::RunReport;
 use tally_trial::TrialResult;
+use tally_trial::plan_of;
 
 use super::assess::assess;
-use super::checking::plan_of;
 use super::conclusion::{Trials, assemble};
 
 /// Builds the report of an unfinished run. The verdict is never a pass, and a failure only if the record proves it.

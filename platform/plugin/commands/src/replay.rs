@@ -19,7 +19,8 @@ use crate::sim::parse_protocols;
 use crate::simulate::{Facts, Setup, run_trial};
 use tally_commands::Global;
 use tally_output::{CommandError, Exit, Output};
-use tally_runner::run::{Watch, plan_of};
+use tally_runner::run::Watch;
+use tally_trial::plan_of;
 use tally_trial::tag_of;
 
 /// What was run, its trace, and the expected trace.
