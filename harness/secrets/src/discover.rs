@@ -362,17 +362,14 @@ mod tests {
     fn a_credential_that_is_an_operand_becomes_a_variable() {
         let texts = [
             "Basic {{ 'ann:Wq7hunter2pass' | base64 }}",
-            "{{ id | hmac_sha256('Zr4Lm9Xc2Vb8') }}",
             "GET /?login=ann:Hd3Wf6Tg1Ys0",
         ];
-        let experiment =
-            json!({ "headers": [["authorization", texts[0]], ["x-a", texts[1]]], "request": texts[2] });
+        let experiment = json!({ "headers": [["authorization", texts[0]]], "request": texts[1] });
         let masker = crate::masker::Masker::new(discover(&experiment, &[], &|_| None, ""));
         assert_eq!(
             texts.map(|text| masker.mask_text(text, crate::masker::Words::Masked)),
             [
                 "Basic {{ env.TALLY_AUTHORIZATION | base64 }}",
-                "{{ id | hmac_sha256(env.TALLY_KEY) }}",
                 "GET /?login=ann:{{ env.TALLY_PASSWORD }}"
             ]
         );

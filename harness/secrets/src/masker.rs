@@ -207,14 +207,13 @@ fn may_be_tally_name(quoted_key: &[u8], text: &str) -> bool {
             .all(|c| c.is_ascii_alphanumeric() || "-_:#".contains(c))
 }
 
-/// Whether `range` is all of a quoted text that begins a placeholder, or is the key of an HMAC.
+/// Whether `range` is all of a quoted text that begins a placeholder.
 fn is_operand(bytes: &[u8], range: Range<usize>) -> bool {
     let ([before @ .., open @ (b'\'' | b'"')], [close, ..]) = (&bytes[..range.start], &bytes[range.end..])
     else {
         return false;
     };
-    let openings = ["{{", "hmac_sha1(", "hmac_sha256(", "hmac_sha512("];
-    open == close && (openings.iter()).any(|opening| before.trim_ascii_end().ends_with(opening.as_bytes()))
+    open == close && before.trim_ascii_end().ends_with(b"{{")
 }
 
 /// Whether no letter or digit touches `range`, other than that of an escape such as `%20` or `\n` before it.

@@ -38,7 +38,6 @@ impl<'a> Sources<'a> {
             pending.extend(values.map(|value| ("password", value)));
 
             for name in signing_keys(text) {
-                found.literals.extend(unquoted(name).map(|key| ("key", key)));
                 let is_new = found.names.insert(name);
                 if is_new {
                     pending.extend(values_of(name, &assignments));
