@@ -299,6 +299,25 @@ fn the_agents_know_that_the_rehearsal_has_used_up_a_login() {
 }
 
 #[test]
+fn an_expired_cookie_of_a_step_is_no_loss() {
+    let items = Mutex::new(Vec::new());
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, target, _), mut items) = (parts(request), items.lock().unwrap());
+        match method {
+            "POST" => return response("200 OK", "Set-Cookie: session=1; Path=/; Max-Age=2\r\n", b""),
+            "PUT" => items.push(target.to_owned()),
+            _ if request.contains("session=1") && items.iter().any(|item| item == target) => {}
+            _ => return reply(404, ""),
+        }
+        reply(200, "an item")
+    });
+    let load = "users = 1\nsteps = [{ request = 'POST /enter' }, { effect = 'write', request = 'PUT /{{ id }}', think = '500ms' }]\n\
+                [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /{{ id }}'\nthat = 'status == 200'\nwithin = '200ms'\n";
+    let done = run(&Sandbox::new(), &server, load, &["--set", "phases.measure=3s"]).expect(3);
+    says(&done, "its credentials may have expired");
+}
+
+#[test]
 fn a_denied_setup_names_the_header_that_it_lacked() {
     let load = "iterations = 1\nset.who = 'ann'\nheaders.x-user = '{{ who }}'\nsetup.request = 'POST /account'\nrequest = 'GET /account'";
     let done = run(&Sandbox::new(), &shop(DENIALS[0], 9), load, UNHURRIED).expect(6);

@@ -76,10 +76,11 @@ pub(super) struct Unproven {
     have_credentials_lasted: bool,
 }
 
-fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
+/// `absent` are the items that the listing lacks.
+fn full_page_doubt(check: &ReadBackCheck, absent: &str) -> Doubt {
     Doubt::new(
         format!(
-            "the check `{}` misses items in a listing that was not seen to grow further, and so may be only one page",
+            "the check `{}` misses {absent} in a listing that was not seen to grow further, and so may be only one page",
             check.name
         ),
         "read each item by its own name, as in `GET /orders/{{ id }}`, or filter the listing by it",
@@ -115,7 +116,7 @@ fn refusal_doubt(check: &ReadBackCheck, difference: &str) -> Doubt {
     let remedy = if difference.contains(&format!("`{REDIRECT} ")) {
         "check where the write is redirected, with `response.url` or `header('location')`"
     } else {
-        "say how the service refuses a write with `error` in [target], as in `error = \"json('$.ok') == false\"`"
+        "say how the service refuses a write with `error` in [target], as in `error = \"json('$.ok') == false\"`; if that reply is a success, those writes are lost"
     };
     Doubt::new(tally_secrets::mask(&cause).into_owned(), remedy)
 }
@@ -198,7 +199,7 @@ impl Reader<'_> {
         } else if is_unmarked {
             &|| doubts::no_mark(check)
         } else if may_be_full {
-            &|| full_page_doubt(check)
+            &|| full_page_doubt(check, "items")
         } else if is_foreign && (encore.is_none() || unproven.are_upserts) {
             &|| upsert_doubt(check)
         } else if !row.is_shown && !unproven.have_credentials_lasted && subject.may_credentials_have_expired()
@@ -284,7 +285,7 @@ impl Reader<'_> {
         self.note_doubt(
             last.doubt
                 .take()
-                .or_else(|| may_be_full.then(|| full_page_doubt(pass.check))),
+                .or_else(|| may_be_full.then(|| full_page_doubt(pass.check, "only the deleted items, but"))),
         );
         Ok(found)
     }

@@ -1,7 +1,8 @@
 //! A read may send a credential that a step or the setup has made, and that Tally cannot renew as it renews a `login`.
 //!
 //! Many services take an expired credential for none, and then hide every item. So an absence proves nothing until a credential that is
-//! at least as old is seen to work, unless the credential itself says that it is still valid.
+//! at least as old is seen to work, unless the credential itself says that it is still valid. A cookie counts once it has expired: one that
+//! states no end may be the key of the item, as that of a cart is.
 
 use std::cell::Cell;
 
@@ -49,11 +50,17 @@ impl Subject<'_> {
         Vec::from_iter(scenario.secret_variables.iter().filter(is_credential).copied())
     }
 
+    fn has_expired_cookie(&self) -> bool {
+        let cookies = &self.item.versions[self.own].session.cookies;
+        !self.load.has_login() && cookies.with_time_left().count() < cookies.values().count()
+    }
+
     pub(super) fn may_credentials_have_expired(&self) -> bool {
         let credentials = self.credentials();
-        self.with_values(|values| {
-            (credentials.iter()).any(|variable| !is_valid_token(values.variables[*variable].text()))
-        })
+        self.has_expired_cookie()
+            || self.with_values(|values| {
+                (credentials.iter()).any(|variable| !is_valid_token(values.variables[*variable].text()))
+            })
     }
 }
 
@@ -74,7 +81,7 @@ impl Reader<'_> {
             (subject.scenario).is_some_and(|scenario| scenario.lasting_variables.contains(variable))
         };
         // All iterations share those of the setup.
-        let are_shared = subject.credentials().iter().all(is_of_setup);
+        let are_shared = !subject.has_expired_cookie() && subject.credentials().iter().all(is_of_setup);
         if are_shared && takes_writes {
             return Ok(true);
         }
