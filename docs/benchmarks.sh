@@ -22,7 +22,7 @@ topics=(
   'scheduling 1 tests/zoo/rates.py scheduling "$TALLY" --rounds 3 --seconds 3'
   'stall 1 tests/zoo/stall.py "$TALLY"'
   'peers 3 tests/benchmarks/peers.py "$TALLY"'
-  'apart 4 tests/benchmarks/peers.py "$TALLY" --place apart --rounds 5'
+  'apart 3 tests/benchmarks/peers.py "$TALLY" --place apart'
   'together 1 tests/benchmarks/peers.py "$TALLY" --place together --only "HTTP/1|Post"'
   'other-servers 2 tests/benchmarks/peers.py "$TALLY" --cases other'
   'threads 1 tests/benchmarks/peers.py "$TALLY" --cases threads'
