@@ -70,8 +70,8 @@ pub(super) struct Unproven {
     encore: Option<Encore>,
     /// Its items took the place of earlier ones, so the writes of this load are meant to replace each other.
     are_upserts: bool,
-    /// One of them may be due to an expired [credential](super::credentials).
-    doubts_credentials: bool,
+    /// The oldest write whose item may be absent only for an expired [credential](super::credentials).
+    oldest_hidden: Option<u32>,
     /// An older credential has worked since.
     have_credentials_lasted: bool,
 }
@@ -152,6 +152,16 @@ impl Reader<'_> {
         let unproven = &mut *pass.unproven.borrow_mut();
         unproven.is_markup |= is_markup;
         unproven.has_held |= matches!(row.found, Found::Kept | Found::Doubled);
+        // A miss that is read again was absent before the credentials were tried. An absence that passes may be later than that.
+        let is_absent = if finding.found.is_miss() {
+            !row.is_shown && !unproven.have_credentials_lasted
+        } else {
+            finding.found == Found::Kept && !evidence.holds_for_any()
+        };
+        let may_be_hidden = is_absent && subject.may_credentials_have_expired();
+        if may_be_hidden {
+            unproven.oldest_hidden = Some(write.min(unproven.oldest_hidden.unwrap_or(write)));
+        }
         if !finding.found.is_miss() {
             // An item that is rightly absent from this page may be on the next.
             unproven.passed_by_absence |= finding.found == Found::Kept
@@ -202,9 +212,7 @@ impl Reader<'_> {
             &|| full_page_doubt(check, "items")
         } else if is_foreign && (encore.is_none() || unproven.are_upserts) {
             &|| upsert_doubt(check)
-        } else if !row.is_shown && !unproven.have_credentials_lasted && subject.may_credentials_have_expired()
-        {
-            unproven.doubts_credentials = true;
+        } else if may_be_hidden {
             &|| expiry_doubt(check)
         } else if !is_read_known {
             if (is_nothing || unproven.has_held)
@@ -263,10 +271,10 @@ impl Reader<'_> {
             second.are_upserts = first.has_foreign_item
                 && self.is_any_missed(pass, found, |evidence| evidence.own_row().is_foreign)?;
         }
-        if first.doubts_credentials {
+        if let Some(oldest) = first.oldest_hidden {
             let takes_writes = second.encore.is_some_and(|encore| encore.works == Some(true));
             second.have_credentials_lasted =
-                self.have_credentials_lasted(pass, (found, &writes), takes_writes)?;
+                self.have_credentials_lasted(pass, (found, oldest), takes_writes)?;
         }
         let may_be_full = first.passed_by_absence && !second.encore.is_some_and(|encore| encore.has_grown);
         // After a lapse, the service may have come back only for the second rehearsal, so the misses are read again.
@@ -274,6 +282,7 @@ impl Reader<'_> {
         if first.has_held || (works_again && !first.has_lapsed) {
             writes.remove_all(&self.record_deferred(first.deferred));
         }
+        let may_have_expired = first.oldest_hidden.is_some() && !second.have_credentials_lasted;
         *pass.unproven.get_mut() = second;
 
         if is_needed || writes.count() > 0 {
@@ -285,6 +294,7 @@ impl Reader<'_> {
         self.note_doubt(
             last.doubt
                 .take()
+                .or_else(|| may_have_expired.then(|| expiry_doubt(pass.check)))
                 .or_else(|| may_be_full.then(|| full_page_doubt(pass.check, "only the deleted items, but"))),
         );
         Ok(found)

@@ -1,10 +1,11 @@
 //! A read may send a credential that a step or the setup has made, and that Tally cannot renew as it renews a `login`.
 //!
-//! Many services take an expired credential for none, and then hide every item. So an absence proves nothing until a credential that is
+//! Many services take an expired credential for none, and then hide every item. So an absence, even that of a deleted item, proves nothing until a credential that is
 //! at least as old is seen to work, unless the credential itself says that it is still valid. A cookie counts once it has expired: one that
 //! states no end may be the key of the item, as that of a cart is.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use tally_history::Doubt;
 use tally_request::Name;
@@ -17,11 +18,15 @@ use crate::scenario::is_valid_token;
 
 /// How many of the oldest writes are read in search of one whose item was not deleted.
 const MAX_OLD_WRITES: usize = 1_000;
+/// Services count lifetimes in whole seconds.
+const ROUNDING: Duration = Duration::from_secs(1);
+/// The longest wait for a credential to grow older.
+const MAX_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) fn expiry_doubt(check: &ReadBackCheck) -> Doubt {
     Doubt::new(
         format!(
-            "the check `{}` misses items, but its credentials may have expired: none that is as old was seen to work",
+            "the check `{}` finds items absent, but its credentials may have expired: none that is as old was seen to work",
             check.name
         ),
         "sign in under `login`, not `steps` or `setup`, so that Tally can do it again",
@@ -31,7 +36,10 @@ pub(super) fn expiry_doubt(check: &ReadBackCheck) -> Doubt {
 impl Subject<'_> {
     /// The variables that its read sends as credentials, if no login renews them.
     fn credentials(&self) -> Vec<usize> {
-        let Some(scenario) = self.scenario.filter(|_| !self.load.has_login()) else {
+        let Some(scenario) = self
+            .scenario
+            .filter(|it| !self.load.has_login() && !it.secret_variables.is_empty())
+        else {
             return Vec::new();
         };
         let names = scenario.spec.variables();
@@ -65,18 +73,15 @@ impl Subject<'_> {
 }
 
 impl Reader<'_> {
-    /// Whether the credentials of the `missed` writes are younger than one that works now. `takes_writes` says that a second
-    /// rehearsal has worked.
+    /// Whether a credential works that is as old as that of the write `oldest` was when its item was absent. If all that were `found`
+    /// are younger, it waits for one to reach that age. `takes_writes` says that a second rehearsal has worked.
     pub(super) fn have_credentials_lasted(
         &self,
         pass: &Pass<'_>,
-        (found, missed): (&Writes, &Writes),
+        (found, oldest): (&Writes, u32),
         takes_writes: bool,
     ) -> Result<bool, TrialError> {
-        let Some(oldest_missed) = missed.newest_first().next_back() else {
-            return Ok(false);
-        };
-        let subject = self.subject(pass.check, oldest_missed);
+        let subject = self.subject(pass.check, oldest);
         let is_of_setup = |variable: &usize| {
             (subject.scenario).is_some_and(|scenario| scenario.lasting_variables.contains(variable))
         };
@@ -86,15 +91,34 @@ impl Reader<'_> {
             return Ok(true);
         }
 
-        let older = (found.newest_first().rev()).take_while(|write| are_shared || *write < oldest_missed);
-        let older: Vec<u32> = older.take(MAX_OLD_WRITES).collect();
-        let has_lapsed = Cell::new(false);
-        let is_shown = self.read_once_until(pass, &older, |write, exchange| {
+        let oldest_found: Vec<u32> = found.newest_first().rev().take(MAX_OLD_WRITES).collect();
+        let Some(witness) = self.first_shown(pass, &oldest_found)? else {
+            return Ok(false);
+        };
+        if are_shared || witness < oldest {
+            return Ok(true);
+        }
+        let younger_by = (self.recorder.acked(witness).acked_at).saturating_sub(subject.write.acked_at);
+        let wait = Duration::from_nanos(younger_by) + ROUNDING;
+        if wait > MAX_WAIT {
+            return Ok(false);
+        }
+        self.transport.sleep(wait, &|| self.cx.is_cancelled());
+        Ok(self.first_shown(pass, &[witness])?.is_some())
+    }
+
+    /// The first of `writes`, all of which were found before, whose item is still shown. None if one is now missed.
+    fn first_shown(&self, pass: &Pass<'_>, writes: &[u32]) -> Result<Option<u32>, TrialError> {
+        let (first, has_lapsed) = (Cell::new(None), Cell::new(false));
+        self.read_once_until(pass, writes, |write, exchange| {
             let subject = self.subject(pass.check, write);
             let evidence = Evidence::new(&subject, exchange, None);
             has_lapsed.set(has_lapsed.get() || evidence.judge().found.is_miss());
-            evidence.holds_for_any()
+            if evidence.holds_for_any() {
+                first.set(Some(write.min(first.get().unwrap_or(write))));
+            }
+            first.get().is_some()
         })?;
-        Ok(is_shown && !has_lapsed.get())
+        Ok(first.get().filter(|_| !has_lapsed.get()))
     }
 }

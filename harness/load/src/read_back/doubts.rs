@@ -110,6 +110,17 @@ pub(super) fn old_items(check: &ReadBackCheck, which: &str) -> Doubt {
     )
 }
 
+/// The doubt about a check whose keys every run uses, and which cannot be read before an iteration has begun.
+pub(super) fn unread_keys(check: &ReadBackCheck) -> Doubt {
+    Doubt::new(
+        format!(
+            "the keys of the check `{}` cannot be read before the load, so it may find the data of an earlier run",
+            check.name
+        ),
+        "name each item by `{{ id }}`, or write and compare that",
+    )
+}
+
 /// A doubt if no check of `load` can tell its items from others.
 pub(super) fn unmarked_load_doubt(load: &BoundLoad) -> Option<Doubt> {
     let first = load.read_backs.first()?;

@@ -23,6 +23,8 @@ pub(crate) struct Sources {
     pub(super) assignments: Vec<(Name, Vec<Name>)>,
     /// The variables that steps capture, each with whether its step has an `effect`.
     pub(super) captures: Vec<(Name, bool)>,
+    /// The variables that are masked.
+    pub(super) secrets: Vec<Name>,
     /// The service starts without data, so no earlier run has sent it the same numbers.
     pub(super) starts_empty: bool,
 }
@@ -66,6 +68,14 @@ impl Sources {
         let is_lone_mark =
             |names: &[Name]| matches!(names, [Name::Generated(generator)] if generator.is_mark());
         self.has_mark(variable) && self.templates_of(variable).all(is_lone_mark)
+    }
+
+    /// Whether the variable is a secret that only lets its user in: it is made of no mark, and of nothing that a write has captured.
+    pub(super) fn is_credential(&self, variable: &Name) -> bool {
+        let is_assigned = |name: &Name| self.captures.contains(&(name.clone(), true));
+        self.secrets.contains(variable)
+            && !self.has_mark(variable)
+            && !self.with_sources(vec![variable.clone()]).iter().any(is_assigned)
     }
 
     /// The generated marks and captured values that `key` is or is made of.

@@ -61,6 +61,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) identity: Identity,
     /// Whether every run reads the same keys, also if a mark tells its items apart.
     pub(crate) has_planned_key: bool,
+    /// Whether the service may have the data of an earlier run.
+    pub(crate) may_meet_old_items: bool,
     /// Whether it seeks a random value.
     pub(crate) seeks_random_value: bool,
     /// Whether the check uses no unique placeholder. In a load without steps, a later write to the same item can then
@@ -161,6 +163,14 @@ impl ReadBackCheck {
         // If a scenario declares a variable called `id`, `{{ id }}` means that variable instead of Tally's id.
         let resolve = |name: &Name| name.shadowed_by(&scope.variables);
 
+        // A token that each iteration fetches selects no item, just as that of a login does not.
+        let (route, _query) =
+            (after.request.path.text().split_once('?')).unwrap_or((after.request.path.text(), ""));
+        let is_credential = |name: &Name| {
+            sources.is_credential(name) && name.as_variable().is_some_and(|name| !route.contains(name))
+        };
+        let is_per_iteration = |name: &Name| is_per_iteration(name) && !is_credential(name);
+
         // Three lists, from narrow to wide: the path and body, the whole request, and the whole check.
         let path_and_body = after.request.body.iter().chain([&after.request.path]);
         let item_placeholders: Vec<Name> = path_and_body.flat_map(Template::names).map(resolve).collect();
@@ -212,6 +222,7 @@ impl ReadBackCheck {
 
         Ok(Some(Self {
             identity: sources.identity(&key, &varying(&sought)),
+            may_meet_old_items: !sources.starts_empty,
             has_planned_key: sources.is_planned(&key),
             seeks_random_value: (sources.with_sources(varying(&sought)).iter())
                 .any(|name| matches!(name, Name::Generated(_))),

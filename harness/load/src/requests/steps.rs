@@ -455,6 +455,7 @@ impl BoundScenario {
         Sources {
             assignments: (assignments.map(|set| (name(set.variable), set.names.clone()))).collect(),
             captures: captures.collect(),
+            secrets: self.secret_variables.iter().copied().map(name).collect(),
             starts_empty: service.starts_empty(),
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::Found;
+use tally_request::CellType;
 use tally_trial::TrialError;
 
 use super::Rehearsal;
@@ -13,7 +14,7 @@ use crate::outcome;
 use crate::read_back::Pace;
 use crate::read_back::claims::key;
 use crate::read_back::control::demands_absence;
-use crate::read_back::doubts::old_items;
+use crate::read_back::doubts::{old_items, unread_keys};
 use crate::requests::{Identity, RequestPosition, Session};
 use crate::scenario::Steps;
 use crate::scenario::walk::{Place, Walk};
@@ -52,7 +53,10 @@ impl Rehearsal<'_> {
             let wants_absence = |planned: &PlannedKey| {
                 table.fails_for_old_item || demands_absence(load, check, &planned.first.values(&load.rows))
             };
-            if keys.first().is_none_or(wants_absence) {
+            if keys.is_empty() && is_planned && check.may_meet_old_items {
+                self.witnesses[index].table.doubts.push(unread_keys(check));
+                continue;
+            } else if keys.first().is_none_or(wants_absence) {
                 continue;
             }
             // A user's random values depend on when it gets its turns. So they are not known yet, and any old item may have them.
@@ -138,7 +142,10 @@ impl Rehearsal<'_> {
             let item = Item::new(reader, position, None, self.timeout);
             let witness = &self.witnesses[check];
             later.retain(|session| key(witness.check, session) == key(witness.check, &first));
-            (witness.knows_key(&item, step, &first)).then_some(PlannedKey {
+            let is_set = |variable: &usize| first.variables[*variable].kind() != CellType::Unset;
+            let can_read =
+                witness.knows_key(&item, step, &first) && witness.check.sent_variables.iter().all(is_set);
+            can_read.then_some(PlannedKey {
                 position,
                 first,
                 later,

@@ -27,7 +27,8 @@ use crate::requests::{Identity, ReadBackCheck, Session, Version};
 
 /// The wait for a change that has already failed to appear within the check's `within` once.
 const SHORT_WAIT: Duration = Duration::from_millis(200);
-/// How often a check waits to see whether a step without an `effect` changes the item some time later.
+/// How often a check waits to see whether a step without an `effect` changes the item some time later. After that it waits only for
+/// steps whose method may change something.
 const MAX_IDLE_WAITS: u32 = 3;
 /// How many of an iteration's newest places are read after each step, besides its first. A loop can make many.
 const MAX_RECENT_PLACES: usize = 4;
@@ -421,7 +422,9 @@ impl<'a> Witness<'a> {
             wait = Duration::ZERO;
         } else if effect.is_none() && before.holds() && !is_slow {
             // Only waiting can rule out a delayed effect.
-            if self.idle_waits == MAX_IDLE_WAITS {
+            let is_safe =
+                (item.load().scenario.as_ref()).is_none_or(|scenario| scenario.steps[step].request().is_safe);
+            if is_safe && self.idle_waits >= MAX_IDLE_WAITS {
                 return Ok(None);
             }
             self.idle_waits += 1;

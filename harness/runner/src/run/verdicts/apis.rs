@@ -236,6 +236,11 @@ fn generated_apis_get_their_true_verdict() {
 }
 
 #[test]
+fn an_undeclared_delete_is_seen_after_many_slow_steps() {
+    assert_true_verdicts(24_860..24_861);
+}
+
+#[test]
 #[ignore = "long: run with --ignored"]
 fn further_apis_get_their_true_verdict() {
     assert_true_verdicts(150..600);

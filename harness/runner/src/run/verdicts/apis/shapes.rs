@@ -425,6 +425,14 @@ fn generated_shapes_get_their_true_verdict() {
     assert_true_verdicts(seeds(0..150));
 }
 
+/// Old tokens hide a deleted note that is back, and the note of an earlier run.
+#[test]
+fn rare_shapes_get_their_true_verdict() {
+    for seed in [2_677, 6_581, 15_221] {
+        assert_true_verdicts(seed..seed + 1);
+    }
+}
+
 #[test]
 #[ignore = "long: run with --ignored"]
 fn further_shapes_get_their_true_verdict() {

@@ -32,7 +32,7 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
     const WHOLE: Check = Check::Page(1_000, false);
 
     #[rustfmt::skip]
-    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 14] = [
+    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 15] = [
         ("a freed id in a loop", Churns, |shape| shape.title = Title::NumberedId, Pass),
         ("a lost id in a loop", CreatesMore, |shape| (shape.title, shape.has_victim, shape.defect) = (Title::Id, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a loss beside another pass's delete", Churns, |shape| (shape.check, shape.has_victim, shape.defect) = (WHOLE, false, Some(Defect::RollsBack(1))), Unsafe),
@@ -45,6 +45,7 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
         ("a loss among new idempotency keys", Nothing, |shape| (shape.has_idempotency_keys, shape.has_victim, shape.defect) = (true, false, Some(Defect::RollsBack(3))), Unsafe),
         ("an expired token of a step", Nothing, |shape| shape.token_lifetime = Some(SECOND / 2), Inconclusive),
         ("a loss among the tokens of steps", Nothing, |shape| (shape.token_lifetime, shape.has_victim, shape.defect) = (Some(u64::MAX), false, Some(Defect::RollsBack(3))), Unsafe),
+        ("a page that is read with the token of a step", CreatesMore, |shape| (shape.token_lifetime, shape.check) = (Some(u64::MAX), Check::Page(5, true)), Inconclusive),
         ("an error in the 200 of a read", Nothing, |shape| shape.has_busy_reads = true, Pass),
         ("a deleted note in its first state", UpdatesAndDeletes, |shape| (shape.check, shape.defect) = (WHOLE, Some(Defect::Revives)), Unsafe),
     ];
