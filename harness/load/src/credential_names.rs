@@ -1,15 +1,14 @@
 //! Recognises credentials by the name of their variable, column, field or query parameter.
 
-use tally_secrets::{is_credential_field, is_credential_header};
+use tally_secrets::{is_credential_field, is_credential_header, is_csrf_token_name};
 
 /// Whether the name of a variable, column or field suggests a credential.
 pub(crate) fn is_credential_name(name: &str) -> bool {
     let name = name.to_lowercase();
     is_credential_header(&name)
         || is_credential_field(&name)
-        || ["csrf", "xsrf", "jwt", "session"]
-            .iter()
-            .any(|part| name.contains(part))
+        || is_csrf_token_name(&name)
+        || ["jwt", "session"].iter().any(|part| name.contains(part))
 }
 
 /// The parts of a URL that grant access: a password, a session in the path, and signatures, codes and tokens in the query or the

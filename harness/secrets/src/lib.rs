@@ -66,7 +66,9 @@ pub use inherited::discover_inherited;
 pub use issued::with_issued;
 pub use learned::{is_secret, learn_body, learn_captured, learn_token, learn_value, learn_words};
 use masker::{Masker, Words};
-pub use names::{is_credential_field, is_credential_header, is_credential_variable, is_key_name};
+pub use names::{
+    is_credential_field, is_credential_header, is_credential_variable, is_csrf_token_name, is_key_name,
+};
 pub use quoted::quote;
 pub use recognised::{has_credential, learn_named};
 pub use shape::looks_generated;

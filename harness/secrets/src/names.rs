@@ -172,6 +172,23 @@ pub fn is_key_name(name: &str) -> bool {
             .strip_suffix("token")
             .is_some_and(|start| !ends_in(start, TOKENS_OF_DATA))
         || ends_in(&name, "secret signature credential jwt")
+        || is_csrf_token_name(&name)
+}
+
+/// Whether a name is that of a token against cross-site request forgery. The last three are those of DokuWiki, Moodle and Magento.
+pub fn is_csrf_token_name(name: &str) -> bool {
+    let name = normalized_name(name);
+    [
+        "csrf",
+        "xsrf",
+        "nonce",
+        "verificationtoken",
+        "sectok",
+        "sesskey",
+        "formkey",
+    ]
+    .iter()
+    .any(|part| name.contains(part))
 }
 
 #[cfg(test)]

@@ -17,9 +17,10 @@ use crate::shape::looks_generated;
 use crate::tokens::{ISSUER_PREFIXES, JWT_PREFIX};
 
 /// Every name of a credential has one of these, in some case. They spare most names the slower tests.
-const NAME_PARTS: &str = "token secret key pass pw auth cookie credential signature session salt jwt";
+const NAME_PARTS: &str =
+    "token secret key pass pw auth cookie credential signature session salt jwt srf nonce sectok";
 /// How the name of a field that issues a credential ends, without a letter that may be a capital. A bare `key` is data.
-const ISSUING_ENDINGS: &str = "oken OKEN ecret ECRET Key KEY _key -key ikey assword ASSWORD assphrase essionid essionId ession_id redential jwt";
+const ISSUING_ENDINGS: &str = "oken OKEN ecret ECRET Key KEY _key -key ikey assword ASSWORD assphrase essionid essionId ession_id redential jwt srf SRF nonce Nonce sectok sskey";
 
 static NAME_PART: LazyLock<AhoCorasick> = LazyLock::new(|| caseless_automaton(NAME_PARTS.split(' ')));
 /// Text that has none of these has no credential. That is most of a log.
@@ -173,6 +174,19 @@ mod tests {
             .chain(["h3Jd8Ls5Gw2c", "b6Tn1Yf9Zp4e"])
         {
             assert_eq!(quote(key, 200), "***", "{key}");
+        }
+    }
+
+    #[test]
+    fn the_token_of_a_form_is_learned_under_the_names_that_frameworks_give_it() {
+        let names = "sectok sesskey form_key _wpnonce _csrf _xsrf _token __RequestVerificationToken authenticity_token";
+        for (number, name) in names.split(' ').enumerate() {
+            let token = format!("c{number}f7e09b4{number}d2a6");
+            learn_named(
+                format!(r#"<input type="hidden" name="{name}" value="{token}" />"#).as_bytes(),
+                "",
+            );
+            assert_eq!(quote(&token, 200), "***", "{name}");
         }
     }
 

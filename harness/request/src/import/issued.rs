@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use tally_secrets::{is_credential_field, is_credential_header};
+use tally_secrets::{is_credential_field, is_credential_header, is_csrf_token_name};
 
 use super::candidates::Candidate;
 use crate::decode::url_decode;
@@ -173,14 +173,6 @@ fn looks_generated(value: &str) -> bool {
     let is_mixed =
         (has_digit && lower + upper > 0) || (value.len() >= 2 * MIN_TOKEN_LENGTH && lower.min(upper) > 4);
     is_mixed && value.len() >= MIN_TOKEN_LENGTH && !value.contains([' ', '@', ';']) && !value.contains("://")
-}
-
-/// Whether a name suggests a token against cross-site request forgery.
-pub(super) fn is_csrf_token_name(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    ["csrf", "xsrf", "nonce", "verificationtoken"]
-        .iter()
-        .any(|part| name.contains(part))
 }
 
 /// The letters of a name, as the start of a variable's name.

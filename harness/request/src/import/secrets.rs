@@ -7,11 +7,11 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 use tally_secrets::{
-    has_credential, is_credential_field, is_credential_header, is_harmless_header, is_key_name,
-    looks_generated,
+    has_credential, is_credential_field, is_credential_header, is_csrf_token_name, is_harmless_header,
+    is_key_name, looks_generated,
 };
 
-use super::issued::{Issued, is_csrf_token_name};
+use super::issued::Issued;
 use super::text::Text;
 use crate::decode::{html_decode, url_decode};
 use crate::template::Within;
