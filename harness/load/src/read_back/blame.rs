@@ -12,9 +12,7 @@ const MAX_NAMED_FAULTS: usize = 4;
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
     let last_known_at = write.acked_at.max(write.last_seen_at);
     let missed_at = write.first_missed_at.unwrap_or(u64::MAX);
-    let is_suspect = |fault: &&FaultRecord| {
-        fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed_at
-    };
+    let is_suspect = |fault: &&FaultRecord| lasted_between(fault, last_known_at, missed_at);
     let mut suspects: Vec<_> = faults.iter().filter(is_suspect).collect();
     suspects.sort_by_key(|fault| {
         let kind = fault.recorded_kind();
@@ -22,6 +20,15 @@ pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultR
         (kind.is_slowdown(), !can_destroy_data, begin(fault))
     });
     suspects
+}
+
+/// Whether one of the `faults` lasted at some time between `from` and `to`.
+pub(super) fn any_between(faults: &[FaultRecord], from: u64, to: u64) -> bool {
+    faults.iter().any(|fault| lasted_between(fault, from, to))
+}
+
+fn lasted_between(fault: &FaultRecord, from: u64, to: u64) -> bool {
+    fault.effective.is_some() && from <= end(fault) && begin(fault) <= to
 }
 
 /// Describes when a write was acknowledged and last seen, as in "1.500 s into the trial, 0.500 s before `kill`".

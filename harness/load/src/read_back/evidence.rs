@@ -540,6 +540,10 @@ impl<'a> Evidence<'a> {
             }
         } else if self.has_earlier_value(version, fact) {
             format!("the item is as it was before the step `{step}`: {failure}")
+        } else if self.claims.entry(version).is_none() && self.claims.of_item(version).next() != Some(version)
+        {
+            // Only a rehearsal shows what the item held before the step, so this value may be the earlier one.
+            format!("the item lacks the change of the step `{step}`: {failure}")
         } else {
             return (row.found, failure.clone());
         };

@@ -241,6 +241,11 @@ fn an_undeclared_delete_is_seen_after_many_slow_steps() {
 }
 
 #[test]
+fn an_undone_update_that_was_never_rehearsed_is_lost_and_not_wrong() {
+    assert_true_verdicts(7_000..7_001);
+}
+
+#[test]
 #[ignore = "long: run with --ignored"]
 fn further_apis_get_their_true_verdict() {
     assert_true_verdicts(150..600);

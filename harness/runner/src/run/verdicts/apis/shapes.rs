@@ -25,7 +25,7 @@ const REFUSALS: [(&str, &str); 4] = [
     REFUSING_REDIRECT,
 ];
 const SECOND: u64 = 1_000_000_000;
-const TOKEN_LIFETIMES: [u64; 4] = [SECOND / 2, 3 * SECOND / 2, 3 * SECOND, u64::MAX];
+const LIFETIMES: [u64; 4] = [SECOND / 2, 3 * SECOND / 2, 3 * SECOND, u64::MAX];
 const ITERATIONS: u32 = 14;
 
 /// What an iteration does after it has created a note.
@@ -113,6 +113,36 @@ enum Defect {
     },
 }
 
+/// Each iteration signs in, in a step. Once its session has ended, the service shows no note to it.
+#[derive(Clone, Copy, Debug)]
+struct Sessions {
+    /// In nanoseconds. Nothing announces it.
+    lifetime: u64,
+    /// Otherwise a step captures a token.
+    is_cookie: bool,
+    end_with_crash: bool,
+    /// A note is shown only to the session that created it.
+    are_private: bool,
+}
+
+impl Sessions {
+    const LASTING: Self = Self {
+        lifetime: u64::MAX,
+        is_cookie: false,
+        end_with_crash: false,
+        are_private: false,
+    };
+
+    fn draw(number: u64) -> Self {
+        Self {
+            lifetime: LIFETIMES[number as usize % 4],
+            is_cookie: number & 4 != 0,
+            end_with_crash: number & 8 != 0,
+            are_private: number & 16 != 0,
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Shape {
     seed: u64,
@@ -124,8 +154,7 @@ struct Shape {
     has_other_client: bool,
     /// Each creation sends `n`, and the service answers a known one with the id of that note, and stores nothing.
     has_idempotency_keys: bool,
-    /// Each iteration fetches a token in a step. After this many nanoseconds the service shows no note to it.
-    token_lifetime: Option<u64>,
+    sessions: Option<Sessions>,
     /// Some writes are not stored, and their 200 has this field in place of that of a success; see [`REFUSING_REDIRECT`].
     refusal: Option<(&'static str, &'static str)>,
     /// After the load, every third read gets an error in a 200.
@@ -219,7 +248,7 @@ impl Shape {
             has_earlier_run: random.random_bool(0.4) && !matches!(check, Check::FilteredPage(_)),
             has_other_client: random.random_bool(0.4),
             has_idempotency_keys: key == Key::Serial && flow == Nothing && seed.is_multiple_of(3),
-            token_lifetime: (seed % 8 == 5).then_some(TOKEN_LIFETIMES[seed as usize / 8 % 4]),
+            sessions: (seed % 8 == 5).then(|| Sessions::draw(seed / 8)),
             refusal: (matches!(flow, Nothing | UpdatesAndDeletes | Recolours) && random.random_bool(0.25))
                 .then(|| pick(random, &REFUSALS)),
             has_busy_reads: check != Check::Status && random.random_bool(0.15),
@@ -319,10 +348,14 @@ impl Shape {
                 "[[load.steps]]\nredirects = 1\ncheck = \"body contains 'stored'\"\n",
             );
         }
-        if self.token_lifetime.is_some() {
-            let fetch = "headers.authorization = '{{ token }}'\n[[load.steps]]\nrequest = 'POST /token'\ncapture.token = 'body'\n";
-            steps.insert_str(0, fetch);
-        }
+        let sign_in = match self.sessions {
+            Some(Sessions { is_cookie: true, .. }) => "[[load.steps]]\nrequest = 'POST /token'\n",
+            Some(_) => {
+                "headers.authorization = '{{ token }}'\n[[load.steps]]\nrequest = 'POST /token'\ncapture.token = 'body'\n"
+            }
+            None => "",
+        };
+        steps.insert_str(0, sign_in);
         let (path, that) = match self.check {
             Check::Title if let Flow::Counts { least } = self.flow => {
                 ("/note/{{ key }}", &*format!("json('$.count') >= {least}"))
@@ -361,7 +394,7 @@ impl Shape {
             && !misses_passes
             && sees_all
             && self.refusal.is_none()
-            && self.token_lifetime.is_none()
+            && self.sessions.is_none()
             && !(self.has_idempotency_keys && self.has_earlier_run)
             && !matches!(
                 self.check,

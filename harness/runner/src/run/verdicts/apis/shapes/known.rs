@@ -2,7 +2,7 @@
 
 use tally_output::Exit;
 
-use super::{Check, Defect, Flow, Key, Notes, REFUSING_REDIRECT, SECOND, Shape, Title, verdict};
+use super::{Check, Defect, Flow, Key, Notes, REFUSING_REDIRECT, SECOND, Sessions, Shape, Title, verdict};
 
 /// A correct service that assigns its ids, and a flow whose notes are read by them.
 fn plain(flow: Flow, crash: u32) -> Shape {
@@ -15,7 +15,7 @@ fn plain(flow: Flow, crash: u32) -> Shape {
         has_earlier_run: false,
         has_other_client: false,
         has_idempotency_keys: false,
-        token_lifetime: None,
+        sessions: None,
         refusal: None,
         has_busy_reads: false,
         crash,
@@ -30,9 +30,13 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
     use Exit::{Inconclusive, Pass, Unsafe};
     use Flow::{Churns, CreatesMore, Nothing, UpdatesAndDeletes};
     const WHOLE: Check = Check::Page(1_000, false);
+    const COOKIES: Sessions = Sessions {
+        is_cookie: true,
+        ..Sessions::LASTING
+    };
 
     #[rustfmt::skip]
-    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 15] = [
+    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 19] = [
         ("a freed id in a loop", Churns, |shape| shape.title = Title::NumberedId, Pass),
         ("a lost id in a loop", CreatesMore, |shape| (shape.title, shape.has_victim, shape.defect) = (Title::Id, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a loss beside another pass's delete", Churns, |shape| (shape.check, shape.has_victim, shape.defect) = (WHOLE, false, Some(Defect::RollsBack(1))), Unsafe),
@@ -43,9 +47,13 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
         ("a loss among redirected writes", Nothing, |shape| (shape.refusal, shape.has_victim, shape.defect) = (Some(REFUSING_REDIRECT), false, Some(Defect::RollsBack(3))), Unsafe),
         ("the idempotency keys of an earlier run", Nothing, |shape| (shape.has_idempotency_keys, shape.has_earlier_run) = (true, true), Inconclusive),
         ("a loss among new idempotency keys", Nothing, |shape| (shape.has_idempotency_keys, shape.has_victim, shape.defect) = (true, false, Some(Defect::RollsBack(3))), Unsafe),
-        ("an expired token of a step", Nothing, |shape| shape.token_lifetime = Some(SECOND / 2), Inconclusive),
-        ("a loss among the tokens of steps", Nothing, |shape| (shape.token_lifetime, shape.has_victim, shape.defect) = (Some(u64::MAX), false, Some(Defect::RollsBack(3))), Unsafe),
-        ("a page that is read with the token of a step", CreatesMore, |shape| (shape.token_lifetime, shape.check) = (Some(u64::MAX), Check::Page(5, true)), Inconclusive),
+        ("an expired token of a step", Nothing, |shape| shape.sessions = Some(Sessions { lifetime: SECOND / 2, ..Sessions::LASTING }), Inconclusive),
+        ("an expired cookie of a step", Nothing, |shape| shape.sessions = Some(Sessions { lifetime: SECOND / 2, ..COOKIES }), Inconclusive),
+        ("cookies that end with the crash", Nothing, |shape| shape.sessions = Some(Sessions { end_with_crash: true, ..COOKIES }), Inconclusive),
+        ("a total loss among lasting cookies", Nothing, |shape| (shape.sessions, shape.defect) = (Some(COOKIES), Some(Defect::RollsBack(1_000))), Unsafe),
+        ("a loss among private sessions", Nothing, |shape| (shape.sessions, shape.defect) = (Some(Sessions { are_private: true, ..COOKIES }), Some(Defect::RollsBack(3))), Unsafe),
+        ("a loss among the tokens of steps", Nothing, |shape| (shape.sessions, shape.has_victim, shape.defect) = (Some(Sessions::LASTING), false, Some(Defect::RollsBack(3))), Unsafe),
+        ("a page that is read with the token of a step", CreatesMore, |shape| (shape.sessions, shape.check) = (Some(Sessions::LASTING), Check::Page(5, true)), Inconclusive),
         ("an error in the 200 of a read", Nothing, |shape| shape.has_busy_reads = true, Pass),
         ("a deleted note in its first state", UpdatesAndDeletes, |shape| (shape.check, shape.defect) = (WHOLE, Some(Defect::Revives)), Unsafe),
     ];

@@ -24,6 +24,8 @@ type Content = Option<(Vec<String>, String)>;
 struct Note {
     key: String,
     is_of_load: bool,
+    /// The session that created it.
+    session: u64,
     real: Content,
     promised: Content,
     /// What it may also be, after a request without a response.
@@ -40,6 +42,8 @@ impl Note {
 #[derive(Debug, Default)]
 struct State {
     now: u64,
+    /// That of the current request.
+    session: u64,
     notes: Vec<Note>,
     /// The key of the note that each idempotency key has created.
     created: BTreeMap<String, String>,
@@ -87,6 +91,7 @@ impl State {
                 key.to_owned()
             },
             is_of_load,
+            session: self.session,
             real: None,
             promised: None,
             possible: None,
@@ -154,9 +159,9 @@ impl<'a> Notes<'a> {
         (sent.sent_ns, sent.attempts) = (Some(state.now), 1);
         state.now += LATENCY;
         (sent.first_byte_ns, sent.last_byte_ns) = (state.now, state.now);
-        if let Some((status, body)) = self.check_token(state.now, str::from_utf8(request).unwrap()) {
+        if let Some((status, rest)) = self.check_session(state, str::from_utf8(request).unwrap()) {
             sent.status = status;
-            let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
+            let response = Response::parse(format!("HTTP/1.1 {status} X\r\n{rest}").as_bytes());
             return Exchange { sent, response };
         }
         let meets_crash = state.load_requests == Some(self.shape.crash);
@@ -210,14 +215,27 @@ impl<'a> Notes<'a> {
         Exchange { sent, response }
     }
 
-    /// The response to a request for a token, or to a read with an expired one. A token is the time at which it was issued.
-    fn check_token(&self, now: u64, request: &str) -> Option<(u16, String)> {
-        let lifetime = self.shape.token_lifetime?;
+    /// The status and the rest of the response to a request for a token, or to a read that its session may not make. A token is the
+    /// time at which it was issued.
+    fn check_session(&self, state: &mut State, request: &str) -> Option<(u16, String)> {
+        let (sessions, now) = (self.shape.sessions?, state.now);
         if request.starts_with("POST /token") {
-            return Some((200, format!("issued-{now}")));
+            return Some(if sessions.is_cookie {
+                (200, format!("Set-Cookie: sid=issued-{now}; Path=/\r\n\r\n"))
+            } else {
+                (200, format!("\r\nissued-{now}"))
+            });
         }
         let issued: u64 = request.split_once("issued-")?.1.lines().next()?.parse().unwrap();
-        (request.starts_with("GET") && now - issued > lifetime).then(|| (404, "{}".to_owned()))
+        state.session = issued;
+        let note = request
+            .split_once("/note/")
+            .and_then(|(_, rest)| state.find(rest.split(' ').next()?));
+        let is_foreign = note.is_some_and(|note| state.notes[note].session != issued);
+        let is_hidden = now - issued > sessions.lifetime
+            || (sessions.end_with_crash && state.crashed.is_some_and(|at| issued < at))
+            || (sessions.are_private && is_foreign);
+        (request.starts_with("GET") && is_hidden).then(|| (404, "\r\n{}".to_owned()))
     }
 
     fn respond(&self, state: &mut State, path: &[&str], is_victim: bool) -> (u16, Value) {
