@@ -71,6 +71,27 @@ fn three_threads_send_what_one_sends_and_find_a_loss() {
 }
 
 #[test]
+fn a_thread_takes_the_iterations_that_the_slow_user_of_another_leaves() {
+    let _turn = service_turn();
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        if request.starts_with("GET /0 ") {
+            std::thread::sleep(Duration::from_millis(2_500));
+        }
+        response("200 OK", "", b"")
+    });
+    let text = format!(
+        "version = 1\nname = 'slow'\nphases = {{ warmup = '0s', measure = '2s' }}\n\
+         target = {{ url = 'http://{}', threads = 2 }}\n\
+         [[load]]\nname = 'read'\nusers = 2\niterations = 10\nrequest = 'GET /{{{{ n }}}}'\n",
+        server.address
+    );
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("slow.toml", &text);
+    let done = sandbox.tally(&["run", &file]).expect_of_run(0);
+    assert!(done.out.contains("10 of 10 requests"), "{}", done.out);
+}
+
+#[test]
 fn large_responses_are_checked_like_small_ones() {
     let _turn = service_turn();
     for padding in [0, 20_000] {

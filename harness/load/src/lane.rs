@@ -3,12 +3,15 @@
 //! Open-loop loads whose requests can be prepared ahead are sent together by the *shared* lane. Every other load has a
 //! *dedicated* one. Either may be divided further among threads and agents.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use tally_clients::{Loop, ScheduledRequest, Source};
 use tally_config::{Generated, MAX_CLOSED_SERVICE, Plan, Service, Share};
 use tally_workloads::Rate;
 
 use crate::overtime::Overtime;
+use crate::pool::Pool;
 use crate::requests::{BoundLoads, RequestPosition};
 
 /// Maps request numbers to loads. Scheduled requests have the lowest numbers. The rest go round-robin to the loads with a
@@ -79,6 +82,8 @@ pub(crate) struct Requests<'a> {
     dedicated_index: Option<usize>,
     /// The part of the load that this run sends.
     pub(crate) share: Share,
+    /// Set if it takes its iterations from those of all threads. `share` then divides only users and connections.
+    pub(crate) pool: Option<Arc<Pool>>,
     /// The most iterations that its closed loop can have, in all shares; 0 for an open loop.
     closed_total: u64,
     /// The fixed think time of a closed load, in nanoseconds.
@@ -103,6 +108,7 @@ impl<'a> Requests<'a> {
                 numbers,
                 dedicated_index,
                 share,
+                pool: None,
                 closed_total: closed.map_or(0, |closed| {
                     let load = loads.load(closed.load as u16);
                     let planned = load
@@ -121,9 +127,21 @@ impl<'a> Requests<'a> {
         all.filter(Self::has_work).collect()
     }
 
-    /// The same run, with another part of its requests.
-    pub(crate) const fn with_share(&self, share: Share) -> Self {
-        Self { share, ..*self }
+    /// Its parts for so many `threads`. Some may have no work.
+    pub(crate) fn split(&self, threads: u32) -> impl Iterator<Item = Self> {
+        let has_users = self.load().is_some_and(|load| self.loads.load(load).has_users);
+        let is_pooled = threads > 1 && has_users && self.mode() != Loop::Open;
+        let pool = is_pooled.then(|| Arc::new(Pool::new(self.share)));
+        self.share.split(threads).map(move |share| Self {
+            share,
+            pool: pool.clone(),
+            ..*self
+        })
+    }
+
+    /// The part of the load's iterations that this run may take.
+    fn counted_share(&self) -> Share {
+        self.pool.as_ref().map_or(self.share, |pool| pool.share)
     }
 
     /// Whether its share has a request, and in a closed loop a user.
@@ -155,6 +173,7 @@ impl<'a> Requests<'a> {
             numbers,
             dedicated_index: None,
             share: Share::ALL,
+            pool: None,
             closed_total: 0,
             think: closed.map_or(0, |closed| closed.think),
             overtime: Some(overtime),
@@ -196,17 +215,17 @@ impl<'a> Requests<'a> {
 
     /// How many of the first `total` requests, iterations or rows of the load are this run's.
     pub(crate) fn own_count(&self, total: u64) -> u64 {
-        self.share.len_by_users(total, self.all_users())
+        self.counted_share().len_by_users(total, self.all_users())
     }
 
     /// The index in the whole load of this run's request, iteration or row at `position`.
     pub(crate) fn overall_index(&self, position: u64) -> u64 {
         // This is on the path of every request, and the general case divides.
-        if self.share == Share::ALL {
+        let share = self.counted_share();
+        if share == Share::ALL {
             return position;
         }
-        self.share
-            .nth_by_users(position, self.all_users(), self.closed_total)
+        share.nth_by_users(position, self.all_users(), self.closed_total)
     }
 
     pub(crate) fn mode(&self) -> Loop {

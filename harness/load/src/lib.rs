@@ -59,6 +59,7 @@ mod observer;
 mod origins;
 mod outcome;
 mod overtime;
+mod pool;
 mod probe;
 mod protocol;
 mod read_back;

@@ -1,7 +1,7 @@
 //! Divides a run of the generator among sending threads, as a load is divided among agents.
 //!
-//! Each thread has its own connections and sends every n-th request, or has every n-th user. So the requests and their
-//! numbers do not depend on the number of threads.
+//! Each thread has its own connections and sends every n-th request, or has every n-th user. The users of a closed loop take their
+//! iterations from one [pool](crate::pool). So the requests and their numbers do not depend on the number of threads.
 //!
 //! In a profile of the smallest HTTP/1.1 reply, a request costs a sending thread 9.4 us, and all other threads 1.2 us.
 //! Records pass through one lock and one writer, so the history would be the limit from about eight threads on.
@@ -36,8 +36,7 @@ impl Budget {
 
     /// The parts of `run`, one for each thread.
     pub(crate) fn divide<'a>(self, run: &Requests<'a>, service: &Service) -> Vec<Requests<'a>> {
-        let shares = run.share.split(self.threads(run, service));
-        let parts = shares.map(|share| run.with_share(share));
+        let parts = run.split(self.threads(run, service));
         parts.filter(Requests::has_work).collect()
     }
 

@@ -199,7 +199,13 @@ impl<'a> Users<'a> {
             is_limited_by_rows: rows < assigned_iterations,
             ran_out_of_rows: false,
             numbers_used: 0,
-            max_numbers: requests.len(),
+            // A thread sees how far the others of its pool are only when it takes a number, so each may take one more.
+            max_numbers: (requests.len()).saturating_sub(
+                requests
+                    .pool
+                    .as_ref()
+                    .map_or(0, |_| requests.share.parts() as usize),
+            ),
         };
 
         match requests.mode() {
@@ -327,6 +333,20 @@ impl<'a> Users<'a> {
             id >> self.strand_bits,
             (id & ((1 << self.strand_bits) - 1)) as usize,
         )
+    }
+
+    /// Catches up with the other threads of a pool before an iteration begins. Returns false if they have taken the last.
+    fn take_iteration(&mut self) -> bool {
+        let Some(pool) = &self.requests.pool else {
+            return true;
+        };
+        let Some(before) = pool.take_iteration(self.max_iterations) else {
+            self.iterations_begun = self.max_iterations;
+            self.retire_waiting_users();
+            return false;
+        };
+        (self.iterations_begun, self.numbers_used) = (before.iterations, before.numbers as usize);
+        true
     }
 
     /// Takes the next request number beyond the schedule.
@@ -491,6 +511,9 @@ impl Script for Users<'_> {
             if is_in_iteration {
                 return true;
             }
+            if !self.take_iteration() {
+                return false;
+            }
             (user, self.take_request_number(), due)
         };
 
@@ -571,6 +594,9 @@ impl Script for Users<'_> {
         turn.strand = strand;
         turn.is_first = std::mem::take(&mut state.is_first_request_pending);
         if !turn.is_first {
+            if let Some(pool) = &self.requests.pool {
+                self.numbers_used = pool.take_number() as usize;
+            }
             turn.position.n = self.take_request_number() as u32;
         }
         self.users[user as usize].turn = Some(turn);

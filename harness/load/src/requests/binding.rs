@@ -82,10 +82,13 @@ impl BoundLoads {
                     || is_closed_loop_of_users
                     || expects_iterations);
 
-            // A closed loop needs virtual users to keep HTTP cookies, or to stagger their starts if there is a think time.
+            // A closed loop needs virtual users to keep HTTP cookies, to stagger their starts if there is a think time, or to
+            // share a limited number of rows among threads.
             let is_http = service.syntax().is_none() && !service.is_grpc();
             let needs_users = match load.pattern {
-                Pattern::Closed { think, .. } => is_http || !think.is_zero(),
+                Pattern::Closed { think, .. } => {
+                    is_http || !think.is_zero() || bound.max_iterations().is_some()
+                }
                 _ => false,
             };
 
