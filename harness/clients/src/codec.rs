@@ -335,6 +335,8 @@ pub struct Message {
     pub(crate) chunked: bool,
     /// Whether a header names a content or transfer coding.
     pub(crate) encoded: bool,
+    /// Its head is known to declare no charset other than UTF-8.
+    pub(crate) may_be_utf8: bool,
     /// Whether the connection may be used again.
     pub(crate) keep_alive: bool,
     /// `Retry-After` in seconds; its date form reads as none.
@@ -346,6 +348,11 @@ pub struct Message {
     pub(crate) coding: Coding,
     /// The counts and times of its events, if the body was read as a stream.
     pub(crate) events: Option<Events>,
+}
+
+/// Whether a `Content-Type` has no parameter, or only the charset UTF-8.
+fn allows_utf8(content_type: &[u8]) -> bool {
+    memchr::memchr(b'=', content_type).is_none_or(|at| content_type[at..].eq_ignore_ascii_case(b"=utf-8"))
 }
 
 impl Message {

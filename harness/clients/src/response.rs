@@ -32,6 +32,7 @@ pub struct Response {
     /// Whether the headers name a coding, such as gzip, that must be undone.
     encoded: bool,
     is_json_lines: bool,
+    may_be_utf8: bool,
     /// The size of a body that was too large to keep; otherwise 0.
     discarded: usize,
     /// The trailers, as lines.
@@ -115,6 +116,7 @@ impl Response {
             chunked: message.chunked,
             encoded: message.encoded,
             is_json_lines: message.syntax == Some(StreamSyntax::JsonLines),
+            may_be_utf8: message.may_be_utf8,
             discarded: message.discarded_bytes,
             trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
@@ -174,6 +176,11 @@ impl Response {
         self.is_json_lines
     }
 
+    /// Whether it is known to declare no charset other than UTF-8.
+    pub const fn may_be_utf8(&self) -> bool {
+        self.may_be_utf8
+    }
+
     /// The value of the header of this name, in whatever case. The values of several lines are joined with `, ` (RFC 9110,
     /// section 5.3); [`Response::headers`] has them one by one.
     pub fn header(&self, name: &str) -> Option<&str> {
@@ -197,7 +204,8 @@ impl Response {
 
     /// The value of each line of a header. Faster than [`Response::headers`], as it splits no other line.
     fn values_of<'a, 'n>(&'a self, name: &'n str) -> impl Iterator<Item = &'a str> + use<'a, 'n> {
-        let head = self.head();
+        let head = Some(self.head()).filter(|head| may_have_header(head, name));
+        let head = head.unwrap_or_default();
         memchr::memchr_iter(b'\n', head).filter_map(move |at| {
             let (found, rest) = head[at + 1..].split_at_checked(name.len())?;
             if !found.eq_ignore_ascii_case(name.as_bytes()) {
@@ -343,6 +351,24 @@ fn has_folded_header(head: &[u8]) -> bool {
     let pairs = head.iter().zip(head.get(1..).unwrap_or_default());
     let matches = pairs.map(|(first, second)| {
         u8::from(*first == b'\n') & (u8::from(*second == b' ') | u8::from(*second == b'\t'))
+    });
+    matches.fold(0, |any, is_match| any | is_match) != 0
+}
+
+/// Whether a line of `head` has the first and the last letter of `name` in their places. Like the search above, this is
+/// vectorised, and much faster than going through the lines.
+fn may_have_header(head: &[u8], name: &str) -> bool {
+    /// Makes a letter lower case.
+    const CASE: u8 = 0x20;
+    let (Some(first), Some(last)) = (name.bytes().next(), name.bytes().next_back()) else {
+        return false;
+    };
+    let from = |offset| head.get(offset..).unwrap_or_default();
+    let places = head.iter().zip(from(1)).zip(from(name.len()));
+    let matches = places.map(|((before, start), end)| {
+        u8::from(*before == b'\n')
+            & u8::from(start | CASE == first | CASE)
+            & u8::from(end | CASE == last | CASE)
     });
     matches.fold(0, |any, is_match| any | is_match) != 0
 }

@@ -392,10 +392,12 @@ impl<'a> Sender<'a> {
     /// Handles events until none is left or a send is near; what is left is handled in the next turn.
     pub(crate) fn handle_events(&mut self, inbox: &mut Inbox, due: Option<u64>) {
         self.arrivals.polls = inbox.polls;
-        let mut handled = 0;
+        let (mut handled, mut now) = (0, 0);
         while !inbox.is_empty() {
             if let Some(due) = due {
-                let now = self.clock.now();
+                if now < due {
+                    now = self.clock.now();
+                }
                 let has_time = now + READ_COST_NS <= due;
                 // Behind schedule, some responses are read all the same: they free the connections that sends need.
                 let must_free_connections = now >= due && handled < MAX_BURST / 2;

@@ -104,6 +104,7 @@ pub(crate) trait Protocol: Debug + Sync {
             .filter(|_| response.header("content-encoding").is_none());
         view.is_stream = request.is_stream;
         view.is_json_lines = response.is_json_lines();
+        view.may_be_utf8 = response.may_be_utf8();
         view.set_source(request, response.redirect_target());
         inspect(&view);
         Ok(())

@@ -1,5 +1,7 @@
 //! Reads the body of a response as text, in the charset that its `Content-Type` or its byte order mark declares.
 
+use std::borrow::Cow;
+
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 #[derive(Debug)]
@@ -7,6 +9,14 @@ pub(crate) struct BodyText {
     pub(crate) text: String,
     /// It declares no charset and is not UTF-8, so only its ASCII characters are certain.
     pub(crate) is_only_ascii_known: bool,
+}
+
+/// The text of `bytes` without a byte order mark, if they are UTF-8.
+pub(crate) fn borrow_utf8(bytes: &[u8]) -> Option<&str> {
+    match UTF_8.decode_with_bom_removal(bytes) {
+        (Cow::Borrowed(text), _) => Some(text),
+        (Cow::Owned(_), _) => None,
+    }
 }
 
 /// Bytes that are invalid in the charset become U+FFFD. The error says why the body cannot be read at all.

@@ -59,6 +59,9 @@ pub struct ResponseView<'a> {
     pub is_stream: bool,
     /// Whether its media type is that of JSON Lines.
     pub is_json_lines: bool,
+    /// It is known to declare no other charset, so a body in UTF-8 needs no copy.
+    pub may_be_utf8: bool,
+    utf8: OnceCell<Option<&'a str>>,
     with_embedded_json: OnceCell<Option<Box<Self>>>,
     /// The request and, if it was redirected, its final target. Both are needed for `response.url`.
     pub(crate) source: Option<(&'a dyn HasUrl, Option<&'a str>)>,
@@ -150,6 +153,8 @@ impl<'a> ResponseView<'a> {
             discarded_bytes: None,
             is_stream: false,
             is_json_lines: false,
+            may_be_utf8: false,
+            utf8: OnceCell::new(),
         }
     }
 
@@ -232,6 +237,12 @@ impl<'a> ResponseView<'a> {
     pub(crate) fn text_to_search(&self, wanted: &str) -> Result<&str, Unreadable> {
         if self.call.is_some() {
             return Ok(self.raw_json()?.text());
+        }
+        let as_utf8 = || charset::borrow_utf8(self.decoded().ok()?);
+        if self.may_be_utf8
+            && let Some(text) = self.utf8.get_or_init(as_utf8)
+        {
+            return Ok(text);
         }
         let body = self.body_text()?;
         if body.is_only_ascii_known && !wanted.is_ascii() {

@@ -369,6 +369,7 @@ fn interpret_head(
     let mut retry_after = None;
     let mut content_coding = Coding::Identity;
     let mut syntax = None;
+    let mut may_be_utf8 = true;
     for header in head.headers.iter() {
         let (name, value) = (header.name, header.value);
         if name.eq_ignore_ascii_case("content-length") {
@@ -394,6 +395,7 @@ fn interpret_head(
             content_coding = content_coding.with_header(value);
         } else if name.eq_ignore_ascii_case("content-type") {
             syntax = StreamSyntax::of(value);
+            may_be_utf8 &= super::allows_utf8(value);
         } else if name.eq_ignore_ascii_case("retry-after") {
             retry_after = parse_decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
@@ -415,6 +417,7 @@ fn interpret_head(
         trailers_length: 0,
         chunked: ending == Ending::Chunked,
         encoded: content_coding != Coding::Identity || transfer_coding.is_some(),
+        may_be_utf8,
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
         discarded_bytes: 0,

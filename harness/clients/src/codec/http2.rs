@@ -321,6 +321,8 @@ fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
         status: head.status.as_u16(),
         body_start: bytes.len(),
         encoded: coding != Coding::Identity,
+        may_be_utf8: (head.headers.get_all(CONTENT_TYPE).iter())
+            .all(|kind| super::allows_utf8(kind.as_bytes())),
         keep_alive: true,
         retry_after: head
             .headers

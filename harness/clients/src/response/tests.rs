@@ -124,3 +124,21 @@ fn a_body_is_decoded_and_parsed_once_and_a_clone_keeps_neither() {
     assert!(clone.memo.decoded.get().is_none() && clone.memo.parsed.get().is_none());
     assert_eq!(clone.body(), response.body());
 }
+
+#[test]
+fn only_a_body_without_another_charset_is_read_in_place() {
+    for (headers, may_be_utf8) in [
+        ("", true),
+        ("Content-Type: text/plain\r\n", true),
+        ("Content-Type: text/html; charset=UTF-8\r\n", true),
+        ("Content-Type: text/xml; charset=utf-16\r\n", false),
+        ("Content-Type: text/xml; charset=latin1; was=utf-8\r\n", false),
+        (
+            "Content-Type: text/xml; charset=latin1\r\ncontent-type: text/xml\r\n",
+            false,
+        ),
+    ] {
+        let response = Response::parse(format!("HTTP/1.1 200 OK\r\n{headers}\r\n").as_bytes()).unwrap();
+        assert_eq!(response.may_be_utf8(), may_be_utf8, "{headers}");
+    }
+}
