@@ -131,7 +131,7 @@ pub fn is_credential_header(name: &str) -> bool {
 }
 
 /// The letters and digits of a name, in lower case: `X-Api-Key` becomes `xapikey`.
-fn normalized_name(name: &str) -> String {
+pub(crate) fn normalized_name(name: &str) -> String {
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.map(|c| c.to_ascii_lowercase()).collect()
 }

@@ -3,25 +3,24 @@
 use std::ops::Range;
 
 use crate::inserts::inserted;
-use crate::names::is_credential_field;
+use crate::names::{is_credential_field, normalized_name};
 use crate::tokens::{is_token, private_keys};
 
 /// Whatever [`scan`] finds without a credential's name or a token's prefix has one of these before it, in some case.
 pub(crate) const SYNTAX_CUES: [&str; 5] = ["://", "-u", "user ", "bearer ", "auth"];
 /// Words of Redis that a password follows.
 const REDIS_PASSWORD_DIRECTIVES: [&str; 3] = ["requirepass", "masterauth", "AUTH"];
-/// The endings of flags that take a credential. Plain `-token` and `-key` would also match `--initial-cluster-token` and
-/// `--sort-key`.
-const FLAG_ENDINGS: [&str; 9] = [
-    "-secret",
-    "-pass",
-    "-secret-key",
-    "-master-key",
-    "-api-key",
-    "-access-key",
-    "-api-token",
-    "-admin-token",
-    "-root-token",
+/// The endings of flags that take a credential, without their punctuation and capitals. Plain `token` and `key` would also match
+/// `--initial-cluster-token` and `--sort-key`, and plain `pass` would match `--bypass`.
+const FLAG_ENDINGS: [&str; 8] = [
+    "secret",
+    "secretkey",
+    "masterkey",
+    "apikey",
+    "accesskey",
+    "apitoken",
+    "admintoken",
+    "roottoken",
 ];
 /// The most bytes of a URL that are searched for a password.
 const MAX_URL_BYTES: usize = 2048;
@@ -115,7 +114,12 @@ pub(crate) fn is_credential_flag(name: &str) -> bool {
     let flag = name.trim_start_matches('-');
     let is_known = is_credential_field(flag)
         || REDIS_PASSWORD_DIRECTIVES.contains(&flag)
-        || FLAG_ENDINGS.iter().any(|ending| name.ends_with(ending));
+        || ["-pass", "_pass", "Pass"]
+            .iter()
+            .any(|ending| name.ends_with(ending))
+        || FLAG_ENDINGS
+            .iter()
+            .any(|ending| normalized_name(flag).ends_with(ending));
     is_known && !flag.starts_with("no-")
 }
 
@@ -307,6 +311,10 @@ mod tests {
             "serve --db-password X --verbose",
             "serve --requirepass=X",
             "serve --jwt-secret X",
+            "serve --cookieSecret X",
+            "serve --session_secret=X",
+            "serve --dbPass X",
+            "serve --master_key X",
             r#"["serve", "--token", "X"]"#,
             "CREATE USER ann PASSWORD 'X'",
             "AUTH X",
