@@ -159,7 +159,7 @@ fn a_denial_in_a_page_is_renewed_once_the_load_describes_it() {
     let account = |keys: &str| {
         format!("iterations = 9\n{keys}\n{LOGIN}\nrequest = 'GET /account'\ncheck = \"body contains 'your'\"")
     };
-    let done = run(&Sandbox::new(), &shop(page, 3), &account(""), UNHURRIED).expect_of_run(1);
+    let done = run(&Sandbox::new(), &shop(page, 3), &account(""), UNHURRIED).expect(3);
     says(&done, "describe it with `denied`");
     // Without a stated lifetime, it is an error like a 401.
     let done = run(

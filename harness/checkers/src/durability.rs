@@ -497,9 +497,9 @@ impl Durability {
                     first.unwrap_or_default()
                 ),
                 if self.unserved_reads >= unread.count {
-                    "the service did not serve these reads: find out why first"
+                    "the service did not serve these reads: find out why first; if it wants a new login, sign in under `login`"
                 } else {
-                    "check the read-back request, and let the run finish"
+                    "check the read-back request, sign in under `login` if it is denied, and let the run finish"
                 },
             ));
         }

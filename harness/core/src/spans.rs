@@ -32,6 +32,13 @@ impl FaultSpans {
             .any(|(_, span)| from <= span.end && span.start <= to)
     }
 
+    /// Whether one began or ended between `from` and `to`.
+    pub fn any_change_between(&self, from: u64, to: u64) -> bool {
+        let spans = self.lock();
+        let mut changes = spans.iter().flat_map(|(_, span)| [span.start, span.end]);
+        changes.any(|at| (from..=to).contains(&at))
+    }
+
     /// All of them, for another process.
     pub fn all(&self) -> Vec<(String, Range<u64>)> {
         self.lock().clone()

@@ -3,7 +3,10 @@
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
 //!
-//! Once a stated lifetime is over, a 400 or a 404 is a denial too. Parallel requests that were denied are repeated one by one.
+//! Services have many other ways to turn away a login that has ended. So if it may have, any refusal is a denial too, and a failed check
+//! is undecided unless the load has `denied`. Otherwise the user would keep its old login, and its errors would look like an outage.
+//!
+//! Parallel requests that were denied are repeated one by one.
 //!
 //! What the old login has left behind is Tally's doing:
 //!
@@ -118,16 +121,15 @@ impl User {
         let renewal = &mut self.iteration.renewal;
         let was_repeated = !is_login && renewal.repeated_step.take().is_some();
         let now = exchange.sent.last_byte_ns;
-        // Some services treat an expired login as none, and then hide an item or reject its request.
-        let is_turned_away = done.cause.is_some()
-            && !done.elsewhere
-            && matches!(done.status, Some(Status::Http(400 | 404)))
-            && self.lifetime.is_over(steps, step, now);
-        if is_login || !(is_turned_away || steps.needs_login(done)) {
+        let is_due_to_end = || !done.elsewhere && self.lifetime.is_due_to_end(steps, step, now);
+        if is_login || !(steps.needs_login(done) || (is_refusal(done) && is_due_to_end())) {
+            let may_be_denial =
+                done.cause == Some(Cause::Check) && !done.too_slow && steps.scenario.spec.denied.is_none();
             if done.outcome == Outcome::Ok {
                 self.lifetime.note(steps, step, &self.session, exchange);
-            } else if !is_login && self.lifetime.may_have_ended(steps, step, now) {
-                suggest_denied(steps, done);
+            } else if !is_login && may_be_denial && is_due_to_end() {
+                leave_undecided(done);
+                self.is_logged_in = false;
             }
             return false;
         }
@@ -172,18 +174,20 @@ fn sends_captured_value(steps: Steps<'_>, step: usize) -> bool {
         && sent.any(|variable| !scenario.lasting_variables.contains(variable))
 }
 
-/// Adds to the reason of a failure that only the experiment can say whether it is a denial.
-fn suggest_denied(steps: Steps<'_>, done: &mut Completion) {
-    let may_be_denial = match done.cause {
-        Some(Cause::Check) => !done.too_slow,
-        Some(Cause::Status) => matches!(done.status, Some(Status::Http(400..500) | BODY_ERROR)),
-        _ => false,
+/// Whether the service has refused a request, and not just for the moment.
+fn is_refusal(done: &Completion) -> bool {
+    let refuses = |status: Status| {
+        matches!(status, Status::Http(400..500) | BODY_ERROR) && !matches!(status, Status::Http(408 | 429))
     };
-    if may_be_denial
-        && !done.elsewhere
-        && steps.scenario.spec.denied.is_none()
-        && let Some(reason) = &mut done.reason
-    {
+    done.cause == Some(Cause::Status) && done.status.is_some_and(refuses)
+}
+
+/// Only the experiment can say whether the failed check of `done` is a denial.
+fn leave_undecided(done: &mut Completion) {
+    done.cause = Some(Cause::Undecided);
+    done.failed_check = None;
+    done.checks.fill(None);
+    if let Some(reason) = &mut done.reason {
         reason.push_str(
             "; its login may have ended: if this response says so, describe it with `denied` in the load",
         );

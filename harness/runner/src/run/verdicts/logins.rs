@@ -50,6 +50,8 @@ enum Denial {
     FollowedRedirect(&'static str),
     /// A page with this status, which the load describes with `denied`.
     Page(u16),
+    /// A 200 that the target's `error` describes. Nothing says that it is about the login.
+    BodyError,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +117,9 @@ impl Case {
                     Denial::FollowedRedirect(page),
                     Denial::Page(200),
                     Denial::Page(419),
+                    Denial::Status(404),
+                    Denial::Status(419),
+                    Denial::BodyError,
                 ],
             ),
             steps: pick(
@@ -164,6 +169,9 @@ impl Case {
         }
         if matches!(self.denial, Denial::Page(_)) {
             text += "denied = \"body == 'Sign in'\"\n";
+        }
+        if matches!(self.denial, Denial::BodyError) {
+            text += "[target]\nerror = \"body == 'Sign in'\"\n";
         }
         if self.fault.is_some() {
             text += "[[fault]]\nname = 'crash'\nkind = 'kill'\nat = '24s'\nfor = '10ms'\n";
@@ -293,12 +301,18 @@ impl Site {
         }
 
         // Only the confirmation of a write may have been turned away.
-        if is_write && !matches!(case.denial, Denial::Status(_) | Denial::Page(_)) {
+        if is_write
+            && !matches!(
+                case.denial,
+                Denial::Status(_) | Denial::Page(_) | Denial::BodyError
+            )
+        {
             self.writes.push(path.to_owned());
         }
         match case.denial {
             Denial::Status(status) => (format!("{status} No\r\n\r\n"), None),
             Denial::Page(status) => (format!("{status} No\r\n\r\nSign in"), None),
+            Denial::BodyError => ("200 OK\r\n\r\nSign in".to_owned(), None),
             Denial::Redirect(page) => (format!("303 See\r\nLocation: {page}\r\n\r\n"), None),
             Denial::FollowedRedirect(page) => {
                 ("200 OK\r\n\r\nSign in".to_owned(), Some(vec![page.to_owned()]))
@@ -378,7 +392,7 @@ fn run(case: Case) -> (Counts, Site) {
 }
 
 #[test]
-fn a_400_or_404_is_excused_only_after_a_stated_lifetime() {
+fn a_400_or_404_is_not_excused_while_the_login_lasts() {
     for status in [400, 404] {
         let correct = Case {
             statement: Statement::Token,
