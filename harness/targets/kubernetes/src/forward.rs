@@ -14,6 +14,9 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
+pub use self::pod_port::PodPort;
+
+mod pod_port;
 #[cfg(test)]
 mod tests;
 

@@ -63,6 +63,7 @@ mod watch;
 pub use agents::start_agents;
 pub use change::check_files;
 pub use docker::{Ending, Outage};
+pub use forward::PodPort;
 pub use manifest::{autoscaler_spec, mentions_scaled_object};
 pub use permissions::{Permission, permissions, permissions_in_namespace};
 pub use target::{Checked, KubernetesTarget, check, clean_up};

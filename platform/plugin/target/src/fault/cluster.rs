@@ -9,7 +9,6 @@ mod members;
 mod process;
 mod successor;
 mod timers;
-mod tunnel;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

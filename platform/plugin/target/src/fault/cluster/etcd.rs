@@ -7,7 +7,7 @@ use tally_core::FaultError;
 use tally_platform_cluster::{Operator, PodSummary, STORE_NAMESPACE};
 use tally_platform_config::ETCD;
 
-use super::tunnel::Tunnel;
+use super::process::forward;
 use crate::gateway::Client;
 
 /// Where a member serves its clients (deploy/base/store/etcd.yaml).
@@ -66,9 +66,9 @@ pub(super) fn leader(operator: &Operator) -> Result<(PodSummary, String), FaultE
 }
 
 fn status(context: &str, pod: &PodSummary) -> Result<Status, FaultError> {
-    let tunnel = Tunnel::open(context, pod, CLIENT_PORT)?;
+    let tunnel = forward(context, pod, CLIENT_PORT)?;
     let ask = || -> Result<Status, Box<dyn std::error::Error>> {
-        let mut client = Client::new(tunnel.address.parse()?, STATUS_TIMEOUT);
+        let mut client = Client::new(tunnel.address, STATUS_TIMEOUT);
         let reply = client.post("/v3/maintenance/status", b"{}")?;
         Ok(serde_json::from_slice(&reply.body)?)
     };

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use tally_core::FaultError;
+use tally_kubernetes_target::PodPort;
 use tally_local::{HarmCount, MemberHarm, inject_into_member};
 use tally_model::SetRecord;
 use tally_platform_cluster::{Operator, PodSummary, WORKERS_NAMESPACE};
 
 use super::super::member::Members;
 use super::super::victims::{Victim, current_sets};
+use super::process::forward;
 use super::successor::has_address;
-use super::tunnel::Tunnel;
 
 /// Where a member serves gRPC in its pod (deploy/base/config).
 const GRPC_PORT: u16 = 7_000;
@@ -21,7 +22,7 @@ pub(in crate::fault) struct ClusterMembers<'a> {
     operator: &'a Operator,
     gateway: SocketAddr,
     /// The open tunnels by pod uid.
-    tunnels: BTreeMap<String, Tunnel>,
+    tunnels: BTreeMap<String, PodPort>,
 }
 
 impl<'a> ClusterMembers<'a> {
@@ -53,11 +54,14 @@ impl Members for ClusterMembers<'_> {
         let pod = pods.iter().find(is_match).filter(|pod| !pod.gone);
         let pod = pod.ok_or_else(|| FaultError(format!("there is no pod {} any more", victim.pod)))?;
         if !self.tunnels.contains_key(&pod.uid) {
-            let tunnel = Tunnel::open(self.operator.context(), pod, GRPC_PORT)?;
+            let tunnel = forward(self.operator.context(), pod, GRPC_PORT)?;
             self.tunnels.insert(pod.uid.clone(), tunnel);
         }
-        let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
-        let counts = inject_into_member(address.unwrap_or_default(), faults);
+        let address = self
+            .tunnels
+            .get(&pod.uid)
+            .map(|tunnel| tunnel.address.to_string());
+        let counts = inject_into_member(&address.unwrap_or_default(), faults);
         if counts.is_err() {
             // A tunnel dies with its pod, so a retry needs a new one.
             self.tunnels.remove(&pod.uid);

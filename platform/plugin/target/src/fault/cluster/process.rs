@@ -1,7 +1,8 @@
-//! The containers of the platform's pods. On kind this host sees their processes, so they need no node agent.
+//! The containers and ports of the platform's pods. On kind this host sees their processes, so they need no node agent.
 
 use tally_container_target::Container;
 use tally_core::{Capability, FaultError, FaultSpec};
+use tally_kubernetes_target::PodPort;
 use tally_platform_cluster::{Operator, PodSummary};
 use tally_platform_config::MemberSelector;
 
@@ -22,6 +23,12 @@ pub(super) fn process(pod: &PodSummary) -> Result<u32, FaultError> {
             pod.name
         ))
     })
+}
+
+/// Forwards a local port to the `port` of the pod.
+pub(super) fn forward(context: &str, pod: &PodSummary, port: u16) -> Result<PodPort, FaultError> {
+    PodPort::open(context, &pod.namespace, &pod.name, port)
+        .map_err(|error| FaultError(format!("no way to pod {}: {error}", pod.name)))
 }
 
 /// Refuses the faults that need the cluster's nodes on this host, if they are elsewhere.
