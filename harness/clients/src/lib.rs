@@ -83,6 +83,7 @@ mod websocket;
 
 pub use codec::commands::{CommandError, Login, end_command, push_argument};
 pub use codec::events::{Events, StreamEnd};
+pub use codec::http1::subscription::Subscription;
 pub use codec::websocket::request::{MessageRules, SWITCHED};
 pub use codec::{Codec, CodecFactory, DecodeError, Decoded, Event, Link, Message};
 pub use control::Control;

@@ -13,7 +13,7 @@ pub(super) struct Incoming {
     /// The most bytes of the response to keep.
     limit: usize,
     /// Counts and times events, if the body is a stream of them.
-    scanner: Option<Box<Scanner>>,
+    pub(super) scanner: Option<Box<Scanner>>,
     /// For a compressed stream, from its first byte on. The stream is kept decompressed.
     decompressor: Option<Box<Decompressor>>,
 }

@@ -104,6 +104,8 @@ pub(super) struct Scanner {
     has_data: bool,
     /// Whether the last byte was CR, so that a following LF belongs to the same line break.
     follows_carriage_return: bool,
+    /// If set, it gets the data of each complete server-sent event.
+    pub(super) completed: Option<Vec<Vec<u8>>>,
 }
 
 impl Scanner {
@@ -129,6 +131,7 @@ impl Scanner {
             end: self.end.clone(),
             spaced_end_text: None,
             pending: self.pending.clone(),
+            completed: None,
             ..*self
         };
         ended.end_line(self.latest_input_ns);
@@ -166,6 +169,7 @@ impl Scanner {
     fn only_counts(&self) -> bool {
         self.syntax == StreamSyntax::ServerSentEvents
             && self.end.last.is_none()
+            && self.completed.is_none()
             && self.line_start == self.pending.len()
     }
 
@@ -213,6 +217,12 @@ impl Scanner {
             }
             self.events.count = self.events.count.saturating_add(1);
             self.latest_event_ns = now;
+            if let Some(completed) = &mut self.completed {
+                let lines = self.pending.split(|byte| *byte == b'\n');
+                let data = lines
+                    .filter_map(|line| line.strip_prefix(b"data: ").or((line == b"data").then_some(&[])));
+                completed.push(data.collect::<Vec<_>>().join(&b'\n'));
+            }
         }
 
         let spellings = [

@@ -1,6 +1,7 @@
 //! HTTP/1.1: requests are sent as they are, and the end of a response is found while its bytes arrive (RFC 9112, section 6.3).
 
 mod framing;
+pub(crate) mod subscription;
 
 use std::mem::MaybeUninit;
 use std::ops::Range;

@@ -2,7 +2,6 @@
 
 mod answers;
 mod client;
-mod event_stream;
 mod status;
 mod submission;
 

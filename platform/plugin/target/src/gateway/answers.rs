@@ -1,6 +1,6 @@
 //! Receives answers from the gateway's event stream and timestamps them on arrival.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use tally_clients::Subscription;
 use tally_model::RequestId;
 
-use super::event_stream::{EventStream, Framing};
 use super::submission::serialise_get;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -18,14 +18,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
 const INITIAL_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
-const HEAD_LIMIT: usize = 16 * 1024;
 
 /// One answer as it came off the wire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// The request that it answers.
     pub id: RequestId,
-    /// When the bytes that completed it were read, nanoseconds since the start of the run.
+    /// When the bytes that completed it had been read, nanoseconds since the start of the run.
     pub at_ns: u64,
     /// The `AnswerMessage` as received.
     pub json: Vec<u8>,
@@ -70,12 +69,7 @@ struct Listener {
     shared: Arc<Shared>,
 }
 
-/// An open stream: the socket, its framing, and body bytes that came with the head.
-struct Connection {
-    stream: TcpStream,
-    framing: Framing,
-    body_start: Vec<u8>,
-}
+type Connection = Subscription<TcpStream>;
 
 impl AnswerStream {
     /// Subscribes to `tag` and returns when the gateway has confirmed it, so that no later answer can be missed.
@@ -134,29 +128,15 @@ impl Listener {
             &mut request,
         );
         stream.write_all(&request)?;
-        let mut head = Vec::new();
-        let mut buffer = [0; 4096];
-        loop {
-            let count = stream.read(&mut buffer)?;
-            head.extend_from_slice(&buffer[..count]);
-            if let Some((framing, length)) = parse_head(&head)? {
-                stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
-                let body_start = head.split_off(length);
-                let mut socket = self.shared.socket.lock().unwrap_or_else(PoisonError::into_inner);
-                *socket = Some(stream.try_clone()?);
-                return Ok(Connection {
-                    stream,
-                    framing,
-                    body_start,
-                });
-            }
-            if count == 0 || head.len() > HEAD_LIMIT {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "the answer stream has no HTTP head",
-                ));
-            }
-        }
+        let connection = Subscription::open(stream.try_clone()?).map_err(|error| {
+            io::Error::new(
+                error.kind(),
+                format!("GET /v1/answers: {error}; is this a Tally gateway?"),
+            )
+        })?;
+        stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
+        *self.shared.socket.lock().unwrap_or_else(PoisonError::into_inner) = Some(stream);
+        Ok(connection)
     }
 
     /// Nanoseconds since the start of the run.
@@ -184,32 +164,21 @@ impl Listener {
 
     /// Forwards events until the stream breaks; returns the time of the last read.
     fn read_to_end(&self, mut connection: Connection) -> u64 {
-        let mut parser = EventStream::new(connection.framing);
         let mut last_read_ns = self.now();
-        let mut buffer = vec![0; 256 * 1024];
-        let mut bytes = std::mem::take(&mut connection.body_start);
-        loop {
-            let mut receiver_closed = false;
-            let parsed = parser.feed(&bytes, &mut |data| {
-                receiver_closed |= self.events.send(parse_event(data, last_read_ns)).is_err();
-            });
-            if receiver_closed {
-                self.shared.stop.store(true, Ordering::Release);
-            }
-            if parsed.is_err() || self.is_stopped() {
-                return last_read_ns;
-            }
-            match connection.stream.read(&mut buffer) {
-                Ok(0) => return last_read_ns,
-                Ok(count) => {
-                    last_read_ns = self.now();
-                    bytes.clear();
-                    bytes.extend_from_slice(&buffer[..count]);
+        while !self.is_stopped() {
+            let events = match connection.read() {
+                Ok(Some(events)) => events,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Ok(None) | Err(_) => break,
+            };
+            last_read_ns = self.now();
+            for data in events {
+                if self.events.send(parse_event(data, last_read_ns)).is_err() {
+                    self.shared.stop.store(true, Ordering::Release);
                 }
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => bytes.clear(),
-                Err(_) => return last_read_ns,
             }
         }
+        last_read_ns
     }
 
     /// Tries until the gateway is back; `None` when told to stop.
@@ -226,16 +195,16 @@ impl Listener {
     }
 }
 
-fn parse_event(data: &[u8], at_ns: u64) -> StreamEvent {
-    match scan_id(data) {
+fn parse_event(data: Vec<u8>, at_ns: u64) -> StreamEvent {
+    match scan_id(&data) {
         Some(id) => StreamEvent::Answer(Answer {
             id,
             at_ns,
-            json: data.to_vec(),
+            json: data,
         }),
-        None => match scan_dropped_count(data) {
+        None => match scan_dropped_count(&data) {
             Some(count) => StreamEvent::Dropped(count),
-            None => StreamEvent::Unreadable(data.to_vec()),
+            None => StreamEvent::Unreadable(data),
         },
     }
 }
@@ -248,33 +217,6 @@ fn scan_dropped_count(data: &[u8]) -> Option<u64> {
         .trim()
         .parse()
         .ok()
-}
-
-/// Framing and length of a complete head, if it announces an event stream.
-fn parse_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
-    let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
-    let mut headers = [httparse::EMPTY_HEADER; 32];
-    let mut head = httparse::Response::new(&mut headers);
-    let length = match head.parse(bytes) {
-        Ok(httparse::Status::Complete(length)) => length,
-        Ok(httparse::Status::Partial) => return Ok(None),
-        Err(error) => return Err(invalid(format!("GET /v1/answers: not an HTTP response: {error}"))),
-    };
-    if head.code != Some(200) {
-        let status = head.code.unwrap_or(0);
-        return Err(invalid(format!(
-            "GET /v1/answers: status {status}, expected 200; is this a Tally gateway?"
-        )));
-    }
-    let is_chunked = head.headers.iter().any(|header| {
-        header.name.eq_ignore_ascii_case("transfer-encoding") && header.value.ends_with(b"chunked")
-    });
-    let framing = if is_chunked {
-        Framing::Chunked
-    } else {
-        Framing::UntilClose
-    };
-    Ok(Some((framing, length)))
 }
 
 /// The id in the gateway's response to an accepted request, as a number for the generator.
