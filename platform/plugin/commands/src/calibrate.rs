@@ -13,12 +13,13 @@ use tally_config::{Experiment, Plan};
 use tally_output::{CommandError, Exit, Output};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
+use tally_platform_target::simulate::{Calibration, Measured, StartError};
 use tally_reports::unit;
 use tally_runner::run::{Interrupt, Settings, execute, set_flags};
 
 use crate::args::Sim;
+use crate::fit::{fit, predict};
 use crate::launcher::Platform;
-use crate::simulate::{Calibration, Measured, fit, predict};
 use crate::unsupported;
 
 const DEFAULT_EXPERIMENTS: [&str; 3] = ["burst", "dependent", "chaos-leader"];
@@ -45,38 +46,33 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         held_out.extend(held_out_runs);
     }
 
-    let failure = |message: String| {
-        if interrupt.is_set() {
-            CommandError::Stopped {
-                exit: Exit::Interrupted,
-                message,
-            }
-        } else {
-            CommandError::environment(message)
-        }
-    };
-
+    let failure = |error: StartError| CommandError::environment(error);
     let mut progress = output.progress();
     let mut candidates_tried = 0;
     let costs = fit(cpus, |costs| {
         if interrupt.is_set() {
-            return Err("interrupted; no calibration was stored".to_owned());
+            return Err(CommandError::Stopped {
+                exit: Exit::Interrupted,
+                message: "interrupted; no calibration was stored".to_owned(),
+            });
         }
         candidates_tried += 1;
         progress.tick(&format!(
             "fitting the costs: candidate {candidates_tried}, of usually about 60"
         ));
-        predict(&training, costs)
+        predict(&training, costs).map_err(failure)
     });
     drop(progress);
 
-    let costs = costs.map_err(failure)?;
+    let costs = costs?;
     let calibration = Calibration {
         schema_version: Calibration::VERSION,
         costs,
         predictions: predict(&held_out, costs).map_err(failure)?,
     };
-    let path = calibration.store(&global.runs_dir).map_err(failure)?;
+    let path = calibration
+        .store(&global.runs_dir)
+        .map_err(CommandError::environment)?;
 
     for prediction in &calibration.predictions {
         output.line(&format!(

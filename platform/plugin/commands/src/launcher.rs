@@ -6,12 +6,11 @@ use std::sync::Arc;
 use tally_config::{Access, Experiment, Plan, Touch};
 use tally_platform_config::{PlatformExperiment, calls_modules};
 use tally_platform_target::deploy::{Arm, ClusterTarget, ETCD_IMAGE, IMAGE};
+use tally_platform_target::simulate::Simulated;
 use tally_platform_target::{Functions, Location, Modules, attached, register_variables};
 use tally_runner::run::{Launch, Launcher, Settings};
 use tally_simulated::Costs;
 use tally_trial::{System, TrialError};
-
-use crate::simulate::Simulated;
 
 /// Where and how the platform runs.
 #[derive(Clone, Debug)]

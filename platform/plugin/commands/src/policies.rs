@@ -18,9 +18,10 @@ use tally_platform_reports::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
 use tally_platform_target::Functions;
+use tally_platform_target::simulate::{PolicyResult, Scenario};
 use tally_simulated::Costs;
 
-use crate::simulate::{PolicyResult, Scenario, run_parallel};
+use crate::threads::run_parallel;
 use tally_output::{CommandError, Exit, Output, Progress};
 use tally_runner::run::Interrupt;
 

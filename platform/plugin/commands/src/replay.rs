@@ -11,12 +11,12 @@ use tally_config::{Experiment, Plan};
 use tally_history::{Environment, RunReader, RunStart, RunWriter};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformReader as _;
+use tally_platform_target::simulate::{Facts, Setup, run_trial};
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, SwarmCase};
 
 use crate::args::Replay;
 use crate::sim::parse_protocols;
-use crate::simulate::{Facts, Setup, run_trial};
 use tally_commands::Global;
 use tally_output::{CommandError, Exit, Output};
 use tally_runner::run::Watch;

@@ -14,7 +14,7 @@ use tally_simulated::Costs;
 use crate::args::Sim;
 use crate::launcher::Platform;
 use crate::policies::{self, SimulationOptions};
-use crate::simulate::{Swarm, run_all_twins, run_swarm};
+use crate::swarm::{Swarm, run_all_twins, run_swarm};
 use crate::sweep::PolicyChoice;
 use crate::unsupported;
 use tally_commands::Global;
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Result<Exit, 
                 "platform/logic/consensus/src/mutant.rs lists them",
             ));
         };
-        crate::simulate::plant(mutant);
+        crate::threads::plant(mutant);
     }
     if args.calibrate {
         return crate::calibrate::run(args, cores() as u32, global, output);

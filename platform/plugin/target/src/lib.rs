@@ -3,7 +3,7 @@
 //!
 //! [`Platform`] is the target of the trial loop. The load comes from this process or from [`agents`]; both report to
 //! one recorder. `tally-local` and `tally-platform-cluster` run the platform, and the trait `World` hides which of them
-//! does. Trials in virtual time are run by `tally-platform-commands`.
+//! does. [`simulate`] runs trials in virtual time.
 //!
 //! # Terms
 //!
@@ -51,6 +51,7 @@ mod request_ids;
 mod rereads;
 mod running_time;
 mod sampler;
+pub mod simulate;
 mod target;
 mod world;
 

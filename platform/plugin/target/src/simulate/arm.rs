@@ -7,18 +7,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::{DrainDeadline, DrainEnd, PendingWork};
 use tally_base::nanos;
 use tally_config::Plan;
 use tally_history::{InvalidReason, TrialValidity};
 use tally_model::{ByLayer, CertifiedTask, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite};
 use tally_platform_history::Oracle;
 use tally_platform_history::elasticity::{Criteria, LayerTrace, Scores, ServedTask, StepCurve};
-use tally_platform_target::{DrainDeadline, DrainEnd, PendingWork};
 use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 
 use super::record::TrialStart;
-use super::start::{SETTLE_TIMEOUT, start_platform, world_options};
+use super::start::{SETTLE_TIMEOUT, StartError, start_platform, world_options};
 use super::timeline::timeline;
 
 /// Windows in which the objective is evaluated.
@@ -30,7 +30,7 @@ const TASK_OVERHEAD: Duration = Duration::from_millis(10);
 
 /// A plan with its expected outcomes.
 #[derive(Debug)]
-pub(crate) struct Scenario {
+pub struct Scenario {
     plan: Arc<Plan>,
     /// The outcome of each request in the plan's schedule, by request number.
     expected: Vec<Outcome>,
@@ -39,7 +39,7 @@ pub(crate) struct Scenario {
 
 /// The result of running one policy.
 #[derive(Debug)]
-pub(crate) struct PolicyResult {
+pub struct PolicyResult {
     /// The combined scores of all layers that had tasks.
     pub scores: Scores,
     /// The number of ready sets in all layers over time, since the start of the plan.
@@ -68,7 +68,7 @@ pub(crate) struct PolicyResult {
 
 impl Scenario {
     /// Evaluates every request of the plan as the checker does.
-    pub(crate) fn new(plan: Plan, oracle: Oracle) -> Self {
+    pub fn new(plan: Plan, oracle: Oracle) -> Self {
         let expected = plan
             .schedule
             .iter()
@@ -95,7 +95,7 @@ impl Scenario {
     ///
     /// # Errors
     /// The platform did not start, or its configuration cannot be simulated.
-    pub(crate) fn simulate(&self, platform: &PlatformConfig, costs: Costs) -> Result<PolicyResult, String> {
+    pub fn simulate(&self, platform: &PlatformConfig, costs: Costs) -> Result<PolicyResult, StartError> {
         let started = Instant::now();
         let plan = &self.plan;
         // Certificates are not used here, so real signatures are not computed; their cost in virtual time stays.
@@ -103,9 +103,7 @@ impl Scenario {
             suite: Suite::Simulation,
             ..platform.clone()
         };
-        let mut world =
-            World::new(world_options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
-        start_platform(&mut world, platform, plan.seed)?;
+        let mut world = start_platform(world_options(plan, platform, &[], costs))?;
         let trial_start = TrialStart(world.now());
         world.submit_timeline(timeline(plan, "arm"));
         let mut samples = ArmSamples::new(self, platform, trial_start);

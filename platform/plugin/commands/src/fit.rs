@@ -3,23 +3,15 @@
 //! The search scales the cost of an event, a commit, a network hop and a process start, one at a time, and keeps a
 //! change if the simulated latencies come closer to the measured ones.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::Arc;
-use std::time::Duration;
 
-use tally_config::Plan;
-use tally_history::{Quantiles, histogram_of};
-use tally_model::{Layer, PlatformConfig, Suite};
+use tally_history::Quantiles;
 use tally_platform_reports::Prediction;
-use tally_simulated::{Costs, World};
+use tally_platform_target::simulate::{MachineCosts, Measured, StartError};
+use tally_simulated::Costs;
 
-use super::calibration::MachineCosts;
-use super::fault::{Fault, HeldProcesses};
-use super::record::TrialStart;
-use super::start::{start_platform, world_options};
-use super::threads::run_parallel;
-use super::timeline::timeline;
+use crate::threads::run_parallel;
 
 /// The latencies that are fitted.
 const PERCENTILES: [(&str, fn(&Quantiles) -> u64); 2] =
@@ -31,72 +23,22 @@ const MAX_PASSES: usize = 6;
 /// A change must reduce the error to this share; a smaller gain is chance.
 const MAX_ERROR_RATIO: f64 = 0.98;
 
-/// One local trial.
-#[derive(Debug)]
-pub(crate) struct Measured {
-    pub experiment: String,
-    pub plan: Arc<Plan>,
-    pub platform: PlatformConfig,
-    pub loaded_layers: BTreeSet<Layer>,
-    pub latency: Quantiles,
-}
-
-impl Measured {
-    /// The latency of the same trial in virtual time. A request without an answer waits until the end.
-    fn simulate(&self, costs: Costs) -> Result<Quantiles, String> {
-        let plan = &self.plan;
-        // Simulated signatures are quicker to compute, and cost the same virtual time as real ones.
-        let platform = PlatformConfig {
-            suite: Suite::Simulation,
-            ..self.platform.clone()
-        };
-        let mut world =
-            World::new(world_options(plan, &platform, &[], costs)).map_err(|error| error.to_string())?;
-        start_platform(&mut world, &platform, plan.seed)?;
-        let start = TrialStart(world.now());
-        world.submit_timeline(timeline(plan, "fit"));
-        let mut faults: Vec<Fault> = plan
-            .faults
-            .iter()
-            .map(|spec| Fault::new(spec.clone(), &platform, &self.loaded_layers))
-            .collect();
-        let mut holds = HeldProcesses::default();
-        while start.nanos_until(world.now()) < plan.end()
-            && (world.has_more_requests() || world.open_requests() > 0)
-        {
-            Fault::advance_all(&mut faults, &mut holds, &mut world, start);
-            world.advance(Duration::from_millis(5));
-        }
-        world.abandon_open_requests();
-        let measure_phase = plan.measure_start()..plan.measure_end();
-        let end = world.now();
-        let requests = world
-            .take_finished()
-            .into_iter()
-            .filter(|request| request.accepted && measure_phase.contains(&start.nanos_until(request.due_at)));
-        Ok(Quantiles::of(&histogram_of(requests.map(|request| {
-            tally_base::nanos(request.answered_at.unwrap_or(end).since(request.due_at))
-        }))))
-    }
-}
-
 /// Simulates `trials`, in which those of one experiment are adjacent, and compares the medians of each experiment.
-pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Prediction>, String> {
-    // Placeholders, each of which is overwritten.
-    let mut results = vec![Err(String::new()); trials.len()];
+pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Prediction>, StartError> {
+    let mut results = BTreeMap::new();
     let simulate = |index| trials[index as usize].simulate(costs.apply_to(Costs::default()));
     run_parallel(
         costs.cpus as usize,
         trials.len() as u64,
         simulate,
         |index, result| {
-            results[index as usize] = result;
+            results.insert(index, result);
             ControlFlow::Continue(())
         },
     );
     let pairs: Vec<(&Measured, Quantiles)> = trials
         .iter()
-        .zip(results.into_iter().collect::<Result<Vec<_>, _>>()?)
+        .zip(results.into_values().collect::<Result<Vec<_>, _>>()?)
         .collect();
     let median = |values: Vec<f64>| tally_reports::median(&values).unwrap_or(f64::NAN);
     let experiments = pairs.chunk_by(|(one, _), (other, _)| one.experiment == other.experiment);
@@ -118,10 +60,10 @@ pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Pr
 }
 
 /// The costs whose predictions have the least squared logarithmic error, by coordinate search.
-pub(crate) fn fit(
+pub(crate) fn fit<E>(
     cpus: u32,
-    mut predict: impl FnMut(MachineCosts) -> Result<Vec<Prediction>, String>,
-) -> Result<MachineCosts, String> {
+    mut predict: impl FnMut(MachineCosts) -> Result<Vec<Prediction>, E>,
+) -> Result<MachineCosts, E> {
     let fields: [fn(&mut MachineCosts) -> &mut u32; 4] = [
         |costs| &mut costs.event_micros,
         |costs| &mut costs.commit_micros,
@@ -172,6 +114,10 @@ pub(crate) fn fit(
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use tally_config::Plan;
     use tally_platform_config::{PlatformExperiment, format};
 
     use super::*;

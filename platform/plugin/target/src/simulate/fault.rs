@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::{Action, MessageFault, Selection, Signal, Victim};
 use tally_core::{FaultError, FaultSpec, HoldKind, Holds, Silent};
 use tally_history::{Effect, FaultRecord};
 use tally_model::{Layer, NodeId, PlatformConfig, SetState};
 use tally_platform_config::MemberSelector;
-use tally_platform_target::{Action, MessageFault, Selection, Signal, Victim};
 use tally_simulated::World;
 use tally_substrate::{Count, PodIndex};
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::{DrainDeadline, DrainEnd, Impact, PendingWork, Reservoir};
 use rustix::time::{ClockId, clock_gettime};
 use tally_config::Plan;
 use tally_consensus::hexadecimal;
@@ -16,7 +17,6 @@ use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::{Operation, TrialKeys};
 use tally_platform_reports::SimulationError;
-use tally_platform_target::{DrainDeadline, DrainEnd, Impact, PendingWork, Reservoir};
 use tally_simulated::{Costs, Options, Request, World};
 use tally_trial::TrialError;
 
@@ -42,7 +42,7 @@ const MIN_CHECK_INTERVAL_NS: u64 = 1_000_000_000;
 const CHECK_INTERVAL_DIVISOR: u64 = 50;
 
 /// The inputs of a simulated trial.
-pub(crate) struct Setup<'a> {
+pub struct Setup<'a> {
     /// The trial's number, from 1.
     pub number: u32,
     /// What is sent, and when.
@@ -82,7 +82,7 @@ impl std::fmt::Debug for Setup<'_> {
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.
-pub(crate) fn run_trial(
+pub fn run_trial(
     setup: Setup<'_>,
     writer: TrialWriter,
     progress: &mut Progress,
@@ -91,10 +91,9 @@ pub(crate) fn run_trial(
         keep_trace_lines: setup.on_event_line.is_some(),
         ..world_options(setup.plan, setup.platform, setup.shadow_policies, setup.costs)
     };
-    let mut world = World::new(options).map_err(|error| TrialError::Setup(error.to_string()))?;
     let started = Instant::now();
     let cpu_time_at_start = thread_cpu_time();
-    start_platform(&mut world, setup.platform, setup.plan.seed).map_err(TrialError::Setup)?;
+    let mut world = start_platform(options).map_err(|error| TrialError::Setup(error.to_string()))?;
     let trial_start = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.submit_timeline(timeline(setup.plan, &tag));
@@ -443,7 +442,8 @@ fn is_pending(request: &Request) -> bool {
     request.accepted && request.answer.is_none() && !request.is_forgotten
 }
 
-pub(super) fn thread_cpu_time() -> Duration {
+/// The CPU time that this thread has used.
+pub fn thread_cpu_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

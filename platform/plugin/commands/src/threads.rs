@@ -6,7 +6,7 @@ use std::sync::mpsc::sync_channel;
 
 /// The mutant that is active on every thread of a swarm.
 #[cfg(feature = "mutants")]
-pub(super) static PLANTED: std::sync::OnceLock<tally_consensus::mutant::Mutant> = std::sync::OnceLock::new();
+pub(crate) static PLANTED: std::sync::OnceLock<tally_consensus::mutant::Mutant> = std::sync::OnceLock::new();
 
 /// Plants a bug in all that is simulated from now on.
 #[cfg(feature = "mutants")]

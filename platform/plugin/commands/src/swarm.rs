@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tally_model::Protocol;
+use tally_output::{CommandError, Exit, Output};
+use tally_platform_target::simulate::thread_cpu_time;
 use tally_simulated::swarm::{Report, SwarmCase, run, shrink};
 use tally_simulated::{Coverage, Sometimes, twins};
 
 #[cfg(feature = "mutants")]
-use super::threads::PLANTED;
-use super::threads::run_parallel;
-use super::trial::thread_cpu_time;
-use tally_output::{CommandError, Exit, Output};
+use crate::threads::PLANTED;
+use crate::threads::run_parallel;
 
 /// The most failing seeds that are shown; several show whether they have one cause.
 const MAX_FAILURES_SHOWN: usize = 5;

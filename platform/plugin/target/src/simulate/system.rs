@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use crate::{Functions, Modules};
 use tally_core::Context as _;
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformWriter as _;
-use tally_platform_target::{Functions, Modules};
 use tally_simulated::Costs;
 use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
@@ -15,13 +15,23 @@ use super::calibration::Calibration;
 use super::trial::{Setup, run_trial};
 
 /// Tally's own platform in virtual time.
-pub(crate) struct Simulated<'a> {
-    pub(crate) costs: Costs,
+pub struct Simulated<'a> {
+    /// Those without a calibration.
+    pub costs: Costs,
     /// The directory that may hold a calibration.
-    pub(crate) runs_dir: Option<&'a Path>,
-    pub(crate) modules: &'a Modules,
-    pub(crate) interrupt: Interrupt,
-    pub(crate) watch: &'a Watch<'a>,
+    pub runs_dir: Option<&'a Path>,
+    /// The code of the experiment's functions.
+    pub modules: &'a Modules,
+    /// Set once the user has interrupted the run.
+    pub interrupt: Interrupt,
+    /// Tells whether the trial has to be stopped.
+    pub watch: &'a Watch<'a>,
+}
+
+impl std::fmt::Debug for Simulated<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Simulated").finish_non_exhaustive()
+    }
 }
 
 impl System for Simulated<'_> {
@@ -36,7 +46,7 @@ impl Simulated<'_> {
         // With the key `cpus` (`processors` here), the experiment describes a cluster instead of this machine.
         let calibration = match self.runs_dir {
             Some(directory) if platform.scaling.processors.is_none() => {
-                Calibration::load(directory).map_err(TrialError::Refused)?
+                Calibration::load(directory).map_err(|error| TrialError::Refused(error.to_string()))?
             }
             _ => None,
         };

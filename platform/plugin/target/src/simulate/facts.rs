@@ -12,7 +12,7 @@ use super::calibration::MachineCosts;
 
 /// Data about the simulation itself: `simulation.json` of a trial.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Facts {
+pub struct Facts {
     /// Fingerprint of everything that happened.
     pub trace: String,
     /// Virtual seconds.
@@ -27,7 +27,7 @@ pub(crate) struct Facts {
     pub turns: u64,
     /// The lifetimes of all pods, summed.
     pub pod_seconds: f64,
-    /// Seconds that sets existed, by layer; see [`Facts::by_layer`].
+    /// Seconds that sets existed, by layer; see `Facts::by_layer`.
     pub set_seconds: Vec<f64>,
     /// The start time of a pod, if the experiment does not set it.
     #[serde(default = "default_pod_start")]
@@ -48,7 +48,8 @@ fn default_pod_start() -> Duration {
 }
 
 impl Facts {
-    pub(crate) fn summary_line(&self) -> String {
+    /// One line for the terminal.
+    pub fn summary_line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",
             self.simulated,
@@ -62,7 +63,7 @@ impl Facts {
 
     /// Sums `seconds` by each layer's position in a `LayerSample`. The arithmetic operators come first, and the
     /// positions after them are left out if they are all zero.
-    pub(crate) fn by_layer(seconds: &ByLayer<f64>) -> Vec<f64> {
+    pub(super) fn by_layer(seconds: &ByLayer<f64>) -> Vec<f64> {
         let mut sums = vec![0.0; Layer::NAMED.len()];
         for (layer, seconds) in seconds.iter() {
             sums[LayerSample::index_of(layer)] += seconds;

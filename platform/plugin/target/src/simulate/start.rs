@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use crate::own_policy;
 use tally_config::Plan;
+use tally_consensus::Unsupported;
 use tally_model::{PlatformConfig, Scaler, sync_phase};
 use tally_platform_config::PlatformPlan;
-use tally_platform_target::own_policy;
 use tally_roles::autoscaler::ExternalScalers;
-use tally_simulated::{Costs, Host, Options, World};
+use tally_simulated::{Costs, Host, NotReady, Options, World};
 
 /// The longest that a simulated platform may take to start, in virtual time.
 pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_mins(5);
@@ -45,16 +46,25 @@ pub(super) fn world_options(
     }
 }
 
-/// Advances the simulation until the platform is ready, plus the 10 ms that a real harness takes to begin. By then the
-/// scheduler knows all workers. If `cpus` is set, the load is further delayed by a part of the autoscaler's period, as
-/// it would be on a cluster.
-///
-/// # Errors
-/// The platform does not start.
-pub(super) fn start_platform(world: &mut World, platform: &PlatformConfig, seed: u64) -> Result<(), String> {
-    world.settle(SETTLE_TIMEOUT).map_err(|error| error.to_string())?;
-    world.advance(Duration::from_millis(10) + sync_offset(platform, seed));
-    Ok(())
+/// Why a simulated platform did not start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// Its configuration cannot be simulated.
+    #[error(transparent)]
+    Unsupported(#[from] Unsupported),
+    /// Its first sets did not become ready.
+    #[error(transparent)]
+    NotReady(#[from] NotReady),
+}
+
+/// Simulates until the platform is ready, plus the 10 ms that a real harness takes to begin. By then the scheduler knows all workers.
+/// If `cpus` is set, the load is further delayed by a part of the autoscaler's period, as it would be on a cluster.
+pub(super) fn start_platform(options: Options) -> Result<World, StartError> {
+    let delay = Duration::from_millis(10) + sync_offset(&options.config, options.seed);
+    let mut world = World::new(options)?;
+    world.settle(SETTLE_TIMEOUT)?;
+    world.advance(delay);
+    Ok(world)
 }
 
 /// An offset into the HPA model's sync period, so that the load does not always begin just after a sync. It is zero

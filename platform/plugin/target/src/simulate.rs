@@ -1,28 +1,24 @@
-//! Runs plans in virtual time and records them like any other run; also runs swarms.
+//! The platform in virtual time. [`Simulated`] records a trial like any other. A [`Scenario`] and a [`Measured`] trial are simulated in
+//! memory, to compare scaling policies and to calibrate the costs.
 
 mod arm;
 mod calibration;
 mod facts;
 mod fault;
-mod fit;
+mod measured;
 mod record;
 mod start;
-mod swarm;
 mod system;
-mod threads;
 mod timeline;
 mod trial;
 
-pub(crate) use arm::{PolicyResult, Scenario};
-pub(crate) use calibration::Calibration;
-pub(crate) use facts::Facts;
-pub(crate) use fit::{Measured, fit, predict};
-pub(crate) use swarm::{Swarm, run_all_twins, run_swarm};
-pub(crate) use system::Simulated;
-#[cfg(feature = "mutants")]
-pub(crate) use threads::plant;
-pub(crate) use threads::run_parallel;
-pub(crate) use trial::{Setup, run_trial};
+pub use arm::{PolicyResult, Scenario};
+pub use calibration::{Calibration, CalibrationError, MachineCosts};
+pub use facts::Facts;
+pub use measured::Measured;
+pub use start::StartError;
+pub use system::Simulated;
+pub use trial::{Setup, run_trial, thread_cpu_time};
 
 #[cfg(test)]
 mod tests {
