@@ -42,7 +42,10 @@ impl Iterations {
                     "the load `{}` finished only {finished} of its {planned} iterations",
                     load.name
                 );
-                return doubt(cause, "lengthen `phases.measure`, which is their time limit");
+                return doubt(
+                    cause,
+                    "lengthen `phases.measure`, which is their time limit; each agent needs users for its share of them",
+                );
             }
 
             let Some(&last_due) = self.last_due.get(&index) else {
