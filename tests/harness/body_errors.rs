@@ -156,6 +156,29 @@ fn a_standard_error_is_no_success_unless_a_check_expects_it() {
 }
 
 #[test]
+fn a_call_whose_reply_cannot_be_searched_for_errors_is_undecided() {
+    let large = format!(
+        r#"{{"errors": [{{"message": "away"}}], "data": "{}"}}"#,
+        "x".repeat(2 << 20)
+    );
+    let server = MockServer::on("127.0.0.1:0", move |_| reply(200, &large));
+    for (body, code) in [
+        ("query = '{ orders }'", 3),
+        ("jsonrpc = '2.0', method = 'list'", 3),
+        ("query = { match = 'pear' }", 0),
+        ("query = 'pear {{ n }}'", 0),
+    ] {
+        let load = format!("iterations = 2\nrequest = 'POST /'\nbody = {{ {body} }}");
+        let done = run(&Sandbox::new(), &server, &load, UNHURRIED);
+        if code == 0 {
+            done.expect_of_run(0);
+        } else {
+            says(&done.expect(code), "the call may have failed");
+        }
+    }
+}
+
+#[test]
 fn an_undeclared_error_for_an_item_that_was_never_written_passes() {
     let written = Mutex::new(Vec::new());
     let server = MockServer::on("127.0.0.1:0", move |request| {

@@ -168,8 +168,7 @@ pub struct PreparedRequest {
     error_condition: Option<Box<BoundCheck>>,
     /// The condition that recognises a denial; see [`tally_config::Scenario::denied`].
     pub(crate) denial_condition: Option<Box<BoundCheck>>,
-    /// See [`body_error::may_be_call`].
-    may_be_call: bool,
+    call: body_error::Call,
 }
 
 impl PreparedRequest {
@@ -193,7 +192,7 @@ impl PreparedRequest {
             is_safe: matches!(request.method.name(), "GET" | "HEAD"),
             was_served: WasServed::default(),
             is_foreign: false,
-            may_be_call: body_error::may_be_call(request),
+            call: body_error::Call::of(request),
             denial_condition: None,
             error_condition: service
                 .error
@@ -218,7 +217,7 @@ impl PreparedRequest {
             is_safe: matches!(request.method.name(), "GET" | "HEAD"),
             was_served: WasServed::default(),
             is_foreign: true,
-            may_be_call: false,
+            call: body_error::Call::No,
             error_condition: None,
             denial_condition: None,
         })

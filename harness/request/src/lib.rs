@@ -61,6 +61,7 @@ mod request;
 mod response;
 mod schema;
 mod scope;
+mod standard_error;
 mod targets;
 mod template;
 

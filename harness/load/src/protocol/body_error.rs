@@ -6,24 +6,53 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
 use tally_clients::{Response, SWITCHED};
-use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, ResponseView, Status, Values};
+use tally_request::{BoundCheck, CheckOutcome, Meaning, Request, ResponseView, Status, Template, Values};
 
 use super::PreparedRequest;
 
 /// The status of such a response. Its outcome is unknown, because a part of a GraphQL mutation may have taken effect.
 pub(crate) const BODY_ERROR: Status = Status::named("BODY_ERROR", Meaning::Unknown);
 
-/// Whether a request may be a call of GraphQL or JSON-RPC. Other responses need not be decoded to look for their errors.
-/// With `GET`, a call is in the parameter `query`, `method` or, if it is persisted, `extensions`.
-pub(super) fn may_be_call(request: &Request) -> bool {
-    let line = request.line();
-    let parameters = ["query=", "method=", "extensions="];
-    request.syntax.is_none()
-        && (line.starts_with("POST ")
-            || request.needs_websocket()
-            || parameters.iter().any(|name| line.contains(name)))
+/// Whether a request is a call of GraphQL or JSON-RPC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Call {
+    /// So its response need not be decoded to look for their errors.
+    No,
+    /// A standard error counts if its response shows one.
+    Perhaps,
+    /// A response that cannot be read is undecided too.
+    Yes,
+}
+
+impl Call {
+    pub(super) fn of(request: &Request) -> Self {
+        let line = request.line().to_ascii_lowercase();
+        // With `GET`, a call is in the parameter `query`, `method` or, if it is persisted, `extensions`.
+        let has_parameter = ["query=", "method=", "extensions="]
+            .iter()
+            .any(|name| line.contains(name));
+        if request.syntax.is_some()
+            || !(line.starts_with("post ") || request.needs_websocket() || has_parameter)
+        {
+            return Self::No;
+        }
+        let body = request.body.as_ref().map_or("", Template::text);
+        // Search engines have a `query` too, but theirs is an object or has no selection in braces.
+        let query = body
+            .split_once("\"query\"")
+            .map(|(_, rest)| rest.trim_start_matches([':', ' ']));
+        let has_selection = query.is_some_and(|query| {
+            let text = query.strip_prefix('"').and_then(|text| text.split('"').next());
+            text.is_some_and(|text| text.replace("{{", "").contains('{'))
+        });
+        let is_named = |text: &str| text.contains("graphql") || text.contains("jsonrpc");
+        if is_named(&line) || body.contains("\"jsonrpc\"") || has_selection {
+            Self::Yes
+        } else {
+            Self::Perhaps
+        }
+    }
 }
 
 impl PreparedRequest {
@@ -34,13 +63,17 @@ impl PreparedRequest {
         response: &Response,
         checks: &[(String, BoundCheck)],
     ) -> Result<Status, String> {
-        let is_error = self.may_be_call
-            && self.standard_error_field(response).is_some()
-            && !checks.iter().any(|(_, check)| check.text().contains("$.error"));
-        if is_error && !self.is_declared_denial(response) {
-            Ok(BODY_ERROR)
-        } else {
-            self.try_status(response)
+        if self.call == Call::No {
+            return self.try_status(response);
+        }
+        match self.standard_error_field(response).transpose() {
+            Some(error)
+                if !checks.iter().any(|(_, check)| check.text().contains("$.error"))
+                    && !self.is_declared_denial(response) =>
+            {
+                error.map(|_| BODY_ERROR)
+            }
+            _ => self.try_status(response),
         }
     }
 
@@ -98,7 +131,7 @@ impl PreparedRequest {
     /// Fails if a successful response has the form of an error, and the target has no `error` that says what it means. It could
     /// be a failure or "not found", so no checker may take it as data.
     pub(crate) fn require_data(&self, response: &Response) -> Result<(), String> {
-        match self.standard_error_field(response) {
+        match self.standard_error_field(response)? {
             Some(field) => Err(format!(
                 "the body reports an error; say which ones are failures with `error = \"json('$.{field}')\"` in `[target]`"
             )),
@@ -107,39 +140,18 @@ impl PreparedRequest {
     }
 
     /// The field in which a successful response has a standard error; none if the target has an `error` of its own.
-    fn standard_error_field(&self, response: &Response) -> Option<&'static str> {
+    fn standard_error_field(&self, response: &Response) -> Result<Option<&'static str>, String> {
         if self.error_condition.is_some()
             || !matches!(self.protocol.status(response), Status::Http(SWITCHED | 200..300))
         {
-            return None;
+            return Ok(None);
         }
-        let field = self.decode(response, Duration::ZERO, |view| {
-            // The search matches `"error"` and `"errors"`, and saves parsing most bodies. JSON may also escape their letters.
-            let text = view.text();
-            let has_escaped_letter =
-                || text.contains('\\') && (text.contains("\\u006") || text.contains("\\u007"));
-            if text.contains("\"error") || has_escaped_letter() {
-                error_field(view.json()?)
-            } else {
-                None
-            }
-        });
-        field.ok().flatten()
-    }
-}
-
-/// The field that holds an error of GraphQL (specification, section 7.1) or JSON-RPC 2.0 (section 5.1).
-fn error_field(body: &Value) -> Option<&'static str> {
-    let is_graphql = body
-        .as_object()?
-        .keys()
-        .all(|key| matches!(key.as_str(), "data" | "errors" | "extensions"));
-
-    if is_graphql && body["errors"][0]["message"].is_string() {
-        Some("errors")
-    } else if body["jsonrpc"].is_string() && body["error"].is_object() {
-        Some("error")
-    } else {
-        None
+        match self
+            .decode(response, Duration::ZERO, |view| view.standard_error())
+            .flatten()
+        {
+            Err(why) if self.call == Call::Yes => Err(format!("the call may have failed: {why}")),
+            found => Ok(found.ok().flatten()),
+        }
     }
 }
