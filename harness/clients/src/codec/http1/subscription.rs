@@ -7,9 +7,9 @@ use super::{Message, Parser};
 use crate::codec::DecodeError;
 use crate::codec::body::Incoming;
 use crate::codec::events::{StreamEnd, StreamSyntax};
-use crate::response::BODY_LIMIT;
 
 const MAX_HEAD_BYTES: usize = 64 << 10;
+const MAX_EVENT_BYTES: usize = 64 << 20;
 const READ_BYTES: usize = 256 << 10;
 
 /// The response to a request for events. It keeps none that it has returned.
@@ -53,7 +53,7 @@ impl<R: Read> Subscription<R> {
         }
 
         let unread = head.split_off(message.body_start);
-        let mut incoming = Incoming::new(head, message, BODY_LIMIT, StreamEnd::default());
+        let mut incoming = Incoming::new(head, message, MAX_EVENT_BYTES, StreamEnd::default());
         let scanner = incoming.scanner.as_mut();
         scanner
             .ok_or_else(|| invalid("the stream cannot be decompressed"))?
@@ -70,7 +70,7 @@ impl<R: Read> Subscription<R> {
     /// Reads once, and returns the data of each event that is now complete. None if the stream has ended.
     ///
     /// # Errors
-    /// If reading fails, the chunks are malformed, or an event is longer than [`BODY_LIMIT`].
+    /// If reading fails, the chunks are malformed, or an event is longer than 64 MiB.
     pub fn read(&mut self) -> io::Result<Option<Vec<Vec<u8>>>> {
         let unread = std::mem::take(&mut self.unread);
         let input = if unread.is_empty() && !self.has_ended {
