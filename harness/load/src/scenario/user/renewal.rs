@@ -122,7 +122,8 @@ impl User {
         let was_repeated = !is_login && renewal.repeated_step.take().is_some();
         let now = exchange.sent.last_byte_ns;
         let is_due_to_end = || !done.elsewhere && self.lifetime.is_due_to_end(steps, step, now);
-        if is_login || !(steps.needs_login(done) || (is_refusal(done) && is_due_to_end())) {
+        let may_be_stale = was_repeated && sends_captured_value(steps, step);
+        if is_login || !(steps.needs_login(done) || (is_refusal(done) && (may_be_stale || is_due_to_end()))) {
             let may_be_denial =
                 done.cause == Some(Cause::Check) && !done.too_slow && steps.scenario.spec.denied.is_none();
             if done.outcome == Outcome::Ok {
@@ -134,7 +135,7 @@ impl User {
             return false;
         }
 
-        if was_repeated && sends_captured_value(steps, step) {
+        if may_be_stale {
             if self.unexcused_denial.is_none_or(|(denied, _)| denied != step) {
                 excuse(done);
             }

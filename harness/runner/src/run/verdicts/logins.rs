@@ -419,8 +419,8 @@ fn a_400_or_404_is_not_excused_while_the_login_lasts() {
 #[test]
 fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
     let (mut score, mut all_excused, mut all_leftovers) = (Score::default(), 0, 0);
-    // Rare cases: a kill follows an expiry at once, and a cookie of a second seems to explain every denial.
-    for seed in seeds(0..150).chain([150, 1549]) {
+    // Rare cases: a kill follows an expiry at once; a stale form token gets a 419; a cookie of a second seems to explain every denial.
+    for seed in seeds(0..150).chain([150, 153, 1549]) {
         let broken = Case::draw(seed);
         for case in [
             Case {
