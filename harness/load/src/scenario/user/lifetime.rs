@@ -147,14 +147,13 @@ impl Lifetime {
         self.began.is_some_and(has_met_fault) || self.is_over(steps, step, now)
     }
 
-    /// The same, but not for a login that lies wholly within a fault. So a long fault is a reason for one new login, and not for many.
-    pub(super) fn is_due_to_end(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
-        let has_met_change = |began| steps.loads.fault_spans.any_change_between(began, now);
-        self.began.is_some_and(has_met_change) || self.is_over(steps, step, now)
+    /// Whether a fault has begun or ended since the login. So a long fault is a reason for one new login, and not for many.
+    pub(super) fn has_met_fault_change(&self, steps: Steps<'_>, now: u64) -> bool {
+        (self.began).is_some_and(|began| steps.loads.fault_spans.any_change_between(began, now))
     }
 
     /// Whether the login has outlived, by `now`, a stated lifetime of something that `step` needs.
-    fn is_over(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
+    pub(super) fn is_over(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
         let is_past_session = (steps.scenario.spec.session)
             .is_some_and(|session| self.age(now) + ROUNDING.min(session / 2) >= session);
         let needed = self

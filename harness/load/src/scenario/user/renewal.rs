@@ -3,8 +3,9 @@
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
 //!
-//! Services have many other ways to turn away a login that has ended. So if it may have, any refusal is a denial too, and a failed check
-//! is undecided unless the load has `denied`. Otherwise the user would keep its old login, and its errors would look like an outage.
+//! Services have many other ways to turn away a login that has ended. So after a fault any refusal is a denial too, and after a stated
+//! lifetime a 400 or a 404 is. In both cases a failed check is undecided unless the load has `denied`.
+//! Otherwise the user would keep its old login, and its errors would look like an outage.
 //!
 //! Parallel requests that were denied are repeated one by one.
 //!
@@ -121,14 +122,20 @@ impl User {
         let renewal = &mut self.iteration.renewal;
         let was_repeated = !is_login && renewal.repeated_step.take().is_some();
         let now = exchange.sent.last_byte_ns;
-        let is_due_to_end = || !done.elsewhere && self.lifetime.is_due_to_end(steps, step, now);
+        let has_met_change = || !done.elsewhere && self.lifetime.has_met_fault_change(steps, now);
+        let is_over = || !done.elsewhere && self.lifetime.is_over(steps, step, now);
+        // A short lifetime is over most of the time, and would excuse the service's other errors.
+        let is_hidden = || matches!(done.status, Some(Status::Http(400 | 404))) && is_over();
         let may_be_stale = was_repeated && sends_captured_value(steps, step);
-        if is_login || !(steps.needs_login(done) || (is_refusal(done) && (may_be_stale || is_due_to_end()))) {
+        if is_login
+            || !(steps.needs_login(done)
+                || (is_refusal(done) && (may_be_stale || has_met_change() || is_hidden())))
+        {
             let may_be_denial =
                 done.cause == Some(Cause::Check) && !done.too_slow && steps.scenario.spec.denied.is_none();
             if done.outcome == Outcome::Ok {
                 self.lifetime.note(steps, step, &self.session, exchange);
-            } else if !is_login && may_be_denial && is_due_to_end() {
+            } else if !is_login && may_be_denial && (has_met_change() || is_over()) {
                 leave_undecided(done);
                 self.is_logged_in = false;
             }

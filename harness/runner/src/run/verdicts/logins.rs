@@ -167,7 +167,13 @@ impl Case {
         if self.statement == Statement::SessionKey {
             text += "session = '10s'\n";
         }
-        if matches!(self.denial, Denial::Page(_)) {
+        // Only a fault shows that such a refusal is about the login. If a lifetime is stated, the file has to say so.
+        let expires = !matches!(self.statement, Statement::None | Statement::RollingCookie);
+        if matches!(self.denial, Denial::Status(419)) && expires {
+            text += "denied = 'status == 419'\n";
+        } else if matches!(self.denial, Denial::Page(_))
+            || (matches!(self.denial, Denial::BodyError) && expires)
+        {
             text += "denied = \"body == 'Sign in'\"\n";
         }
         if matches!(self.denial, Denial::BodyError) {
@@ -414,6 +420,20 @@ fn a_400_or_404_is_not_excused_while_the_login_lasts() {
             "{counts:?}"
         );
     }
+}
+
+#[test]
+fn a_stated_lifetime_excuses_no_other_error() {
+    let (counts, site) = run(Case {
+        statement: Statement::ExpiresIn,
+        denial: Denial::Status(409),
+        steps: "{ request = 'GET /account' }",
+        fault: None,
+        defect: None,
+        ..Case::draw(0)
+    });
+    assert!(site.expiries > 0);
+    assert_eq!((counts.errors, counts.excused), (site.expiries, 0));
 }
 
 #[test]
