@@ -162,10 +162,8 @@ pub(super) fn objection(
     found: Found,
     is_absent: bool,
 ) -> Option<&'static str> {
-    // A redirect that the rehearsal did not meet may have led to a sign-in page, which shows nothing of the item.
-    let is_redirected = exchange.response.iter().any(|reply| !reply.trail().is_empty())
-        && pass.check.observed().holds_without_redirect;
-    if is_redirected && !subject.load.has_login() && leads_elsewhere(pass, subject, exchange) {
+    let is_redirected = is_redirected(pass, exchange);
+    if !subject.load.has_login() && leads_elsewhere(pass, subject, exchange) {
         return Some(
             "it was redirected to a page that the rehearsal did not meet; if the service wants a new session, sign in with `login`",
         );
@@ -195,14 +193,28 @@ pub(super) fn objection(
     let may_be_denied = found == Found::Unknown
         && exchange.response.as_ref().is_some_and(|response| {
             let status = request.protocol.status(response);
-            !status.is_error() || status.may_deny_access() || request.is_declared_denial(response)
+            !status.is_error()
+                || is_redirected
+                || status.may_deny_access()
+                || request.is_declared_denial(response)
         });
     review_session(scenario, subject.item.user, found, is_absent, may_be_denied)
 }
 
+/// Whether a read was redirected, although the check has held without that.
+fn is_redirected(pass: &Pass<'_>, exchange: &Exchange) -> bool {
+    exchange.response.iter().any(|reply| !reply.trail().is_empty())
+        && pass.check.observed().holds_without_redirect
+}
+
 /// Whether a read's redirects ended neither where they did in the rehearsal, nor at the same path of another node.
-fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> bool {
-    let Some(destination) = exchange.response.as_ref().and_then(Response::redirected_to) else {
+/// That may be a sign-in page. Whatever its status, it shows neither the item nor whether reads work.
+pub(super) fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> bool {
+    let response = exchange
+        .response
+        .as_ref()
+        .filter(|_| is_redirected(pass, exchange));
+    let Some(destination) = response.and_then(Response::redirected_to) else {
         return false;
     };
     let mut request = Vec::new();

@@ -7,7 +7,7 @@ use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
 
 use super::confirm::Proof;
-use super::judge::Judgement;
+use super::judge::{Judgement, leads_elsewhere};
 use super::pending::Pending;
 use super::{Pass, Reader, Subject, blame};
 use crate::outcome::{describe, outage};
@@ -71,7 +71,7 @@ impl Reader<'_> {
             node: pass.pace.node,
             at: exchange.sent.last_byte_ns,
             found,
-            outage: if found == Found::Unknown {
+            outage: if found == Found::Unknown && !leads_elsewhere(pass, subject, exchange) {
                 outage(&check.request, exchange)
             } else {
                 None

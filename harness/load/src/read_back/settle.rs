@@ -10,6 +10,7 @@ use tally_clients::{Exchange, Failure};
 use tally_history::Found;
 use tally_trial::TrialError;
 
+use super::judge::leads_elsewhere;
 use super::pending::Pending;
 use super::subject::Subject;
 use super::{Pass, Reader, Round, Writes};
@@ -221,7 +222,8 @@ impl Reader<'_> {
             // An error counts against the service only if the check is known to work after this request.
             let is_server_error = (exchange.response.as_ref())
                 .is_some_and(|response| request.status(response).is_malfunction())
-                && subject.is_check_known();
+                && subject.is_check_known()
+                && !leads_elsewhere(pass, &subject, exchange);
             let excess_server_errors =
                 progress.excess_server_errors.get() + if is_server_error { 1 } else { -1 };
             progress.excess_server_errors.set(excess_server_errors);

@@ -66,8 +66,8 @@ pub(super) enum Login {
     Denies,
     /// Reads find nothing.
     Hides,
-    /// The read of an item ends at the sign-in page.
-    Redirects,
+    /// The read of an item ends at the sign-in page, which has this status.
+    Redirects(u16),
 }
 
 /// How an item says that it is paid or deleted.

@@ -38,6 +38,16 @@ fn generated_apis_keep_their_verdict_when_paths_and_fields_are_renamed() {
 }
 
 #[test]
+fn generated_apis_keep_their_verdict_when_the_sign_in_page_fails() {
+    let draw = |seed| draw_redirecting(2 * seed + 1);
+    assert_same(seeds(0..12), draw, |case| {
+        if let Some(Login::Redirects(status)) = &mut case.login {
+            *status = 500;
+        }
+    });
+}
+
+#[test]
 #[ignore = "long: run with --ignored"]
 fn further_apis_keep_their_verdict_as_steps_and_when_renamed() {
     assert_same_as_steps(20..60);
@@ -69,13 +79,15 @@ fn assert_same_as_steps(range: Range<u64>) {
     assert_same(range, draw, |case| case.prefers_steps = true);
 }
 
+/// Draws a case. If its seed is odd and its read allows that, an expired token leads to a sign-in page.
+fn draw_redirecting(seed: u64) -> Case {
+    let mut case = Case::draw(seed);
+    if matches!(case.read, Read::ById | Read::StatusOnly) && !case.has_search_load && seed % 2 == 1 {
+        case.login = Some(Login::Redirects(200));
+    }
+    case
+}
+
 fn assert_same_when_renamed(range: Range<u64>) {
-    let draw = |seed| {
-        let mut case = Case::draw(seed);
-        if matches!(case.read, Read::ById | Read::StatusOnly) && !case.has_search_load && seed % 2 == 1 {
-            case.login = Some(Login::Redirects);
-        }
-        case
-    };
-    assert_same(range, draw, |case| case.has_other_names = true);
+    assert_same(range, draw_redirecting, |case| case.has_other_names = true);
 }

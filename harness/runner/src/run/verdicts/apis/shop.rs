@@ -259,7 +259,10 @@ impl<'a> Shop<'a> {
             "/signin"
         };
         let trail = (status == 302).then(|| vec![page.to_owned()]);
-        sent.status = if trail.is_some() { 200 } else { status };
+        sent.status = match self.case.login {
+            Some(Login::Redirects(of_page)) if trail.is_some() => of_page,
+            _ => status,
+        };
         let response = Response::parse(format!("HTTP/1.1 {} X\r\n\r\n{body}", sent.status).as_bytes());
         let response = response.map(|response| response.with_trail(trail));
         Exchange { sent, response }
@@ -294,7 +297,9 @@ impl<'a> Shop<'a> {
         let is_read = matches!(route, "item" | "search" | "list");
         let is_hidden = match case.login {
             Some(Login::Hides) if !is_valid && is_read => true,
-            Some(Login::Redirects) if !is_valid && route == "item" => return (302, json!("Please sign in")),
+            Some(Login::Redirects(_)) if !is_valid && route == "item" => {
+                return (302, json!("Please sign in"));
+            }
             Some(_) if !is_valid => return (401, json!({})),
             _ => false,
         };
