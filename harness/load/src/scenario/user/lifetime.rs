@@ -71,7 +71,10 @@ impl Lifetime {
             }
         }
         // The service began to count at some time after the request was sent.
-        let end = |left: Duration| sent.saturating_add(nanos(left.saturating_sub(ROUNDING)));
+        let end = |left: Duration| {
+            let rounding = if is_login { rounding_of(left) } else { ROUNDING };
+            sent.saturating_add(nanos(left.saturating_sub(rounding)))
+        };
 
         let captures = &steps.scenario.steps[step].captures;
         if is_login && captures.is_empty() {
@@ -101,16 +104,8 @@ impl Lifetime {
                 let from = (exchange.sent.last_byte_ns).saturating_add(nanos(left + BUILDING_TIME));
                 self.withheld.push((cookie.clone(), from));
             }
-            // Rounding must not let a cookie of a second explain a denial that comes at once.
-            let earliest = left
-                .filter(|_| is_login)
-                .map_or(0, |left| sent.saturating_add(nanos(left / 2)));
             self.set(cookie, is_login, || {
-                let of_cookie = left.map(|left| end(left).max(earliest));
-                of_cookie
-                    .into_iter()
-                    .chain(token_time_left(value, unix_time()).map(end))
-                    .min()
+                earlier(left, token_time_left(value, unix_time())).map(end)
             });
         }
         let credentials = &self.credentials;
@@ -155,7 +150,7 @@ impl Lifetime {
     /// Whether the login has outlived, by `now`, a stated lifetime of something that `step` needs.
     pub(super) fn is_over(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
         let is_past_session = (steps.scenario.spec.session)
-            .is_some_and(|session| self.age(now) + ROUNDING.min(session / 2) >= session);
+            .is_some_and(|session| self.age(now) + rounding_of(session) >= session);
         let needed = self
             .credentials
             .iter()
@@ -163,6 +158,16 @@ impl Lifetime {
         let mut ends = needed.filter_map(|(_, end)| *end);
         self.began.is_some() && (is_past_session || ends.any(|end| end <= now))
     }
+
+    /// Whether the login is new, and yet so short that rounding may have ended it. A broken service denies it in the same way.
+    pub(super) fn is_nearly_over(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
+        self.age(now) < ROUNDING && self.is_over(steps, step, now + nanos(ROUNDING / 2))
+    }
+}
+
+/// How much earlier a login of this `lifetime` may end. A whole second would let the shortest ones explain every denial.
+fn rounding_of(lifetime: Duration) -> Duration {
+    ROUNDING.min(lifetime / 2)
 }
 
 /// The lifetime that a JSON `response` states.

@@ -3,9 +3,9 @@
 //! It logs in again, and repeats the request if that certainly had no effect. The denial is an error, unless the login
 //! [may have ended](super::lifetime).
 //!
-//! Services have many other ways to turn away a login that has ended. So after a fault any refusal is a denial too, and after a stated
-//! lifetime a 400 or a 404 is. In both cases a failed check is undecided unless the load has `denied`.
-//! Otherwise the user would keep its old login, and its errors would look like an outage.
+//! Services have many other ways to turn away a login that has ended. So the first refusal after a fault is a denial too, or the user
+//! would keep its old login and seem to meet an outage. A stated lifetime ends too often for that, and would excuse the service's other
+//! errors. After it a refusal is undecided unless the load has `denied`, and so is a failed check in both cases.
 //!
 //! Parallel requests that were denied are repeated one by one.
 //!
@@ -124,19 +124,18 @@ impl User {
         let now = exchange.sent.last_byte_ns;
         let has_met_change = || !done.elsewhere && self.lifetime.has_met_fault_change(steps, now);
         let is_over = || !done.elsewhere && self.lifetime.is_over(steps, step, now);
-        // A short lifetime is over most of the time, and would excuse the service's other errors.
-        let is_hidden = || matches!(done.status, Some(Status::Http(400 | 404))) && is_over();
         let may_be_stale = was_repeated && sends_captured_value(steps, step);
-        if is_login
-            || !(steps.needs_login(done)
-                || (is_refusal(done) && (may_be_stale || has_met_change() || is_hidden())))
+        if is_login || !(steps.needs_login(done) || (is_refusal(done) && (may_be_stale || has_met_change())))
         {
-            let may_be_denial =
-                done.cause == Some(Cause::Check) && !done.too_slow && steps.scenario.spec.denied.is_none();
+            let fails_check = done.cause == Some(Cause::Check) && !done.too_slow;
+            let may_be_denial = (fails_check || is_refusal(done)) && steps.scenario.spec.denied.is_none();
             if done.outcome == Outcome::Ok {
                 self.lifetime.note(steps, step, &self.session, exchange);
             } else if !is_login && may_be_denial && (has_met_change() || is_over()) {
-                leave_undecided(done);
+                leave_undecided(
+                    done,
+                    "if this response says so, describe it with `denied` in the load",
+                );
                 self.is_logged_in = false;
             }
             return false;
@@ -151,6 +150,11 @@ impl User {
             self.unexcused_denial = None;
         } else if self.lifetime.may_have_ended(steps, step, now) {
             excuse(done);
+        } else if self.lifetime.is_nearly_over(steps, step, now) {
+            leave_undecided(
+                done,
+                "its stated lifetime is too short to tell, so let logins last longer",
+            );
         } else {
             self.unexcused_denial = Some((step, self.lifetime.age(now)));
         }
@@ -190,14 +194,11 @@ fn is_refusal(done: &Completion) -> bool {
     done.cause == Some(Cause::Status) && done.status.is_some_and(refuses)
 }
 
-/// Only the experiment can say whether the failed check of `done` is a denial.
-fn leave_undecided(done: &mut Completion) {
+/// Counts `done` neither for the service nor against it.
+fn leave_undecided(done: &mut Completion, remedy: &str) {
     done.cause = Some(Cause::Undecided);
     done.failed_check = None;
     done.checks.fill(None);
-    if let Some(reason) = &mut done.reason {
-        reason.push_str(
-            "; its login may have ended: if this response says so, describe it with `denied` in the load",
-        );
-    }
+    let reason = (done.reason.take()).unwrap_or_else(|| "it was refused".to_owned());
+    done.reason = Some(format!("{reason}; its login may have ended: {remedy}"));
 }

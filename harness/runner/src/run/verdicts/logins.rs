@@ -2,9 +2,11 @@
 //!
 //! A site that ends a login only after a fault or its stated lifetime is charged with no error. One that denies other logins is
 //! charged with each of those denials, so it misses the default success rate. Both hold whatever an old login leaves behind, in cookies
-//! or in the token of a form. `TALLY_TEST_SEEDS=0..100000` searches further.
+//! or in the token of a form. A refusal that the file does not describe may leave the run undecided, but never wrong.
+//! `TALLY_TEST_SEEDS=0..100000` searches further.
 
 use std::cell::RefCell;
+use std::fmt::Write as _;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -37,6 +39,8 @@ enum Statement {
     SessionKey,
     ExpiresIn,
     ExpiresInMillis,
+    /// `expires_in` is one second, and yet it lasts for ever.
+    Brief,
     Token,
     Cookie,
     /// Each response prolongs the cookie, so the login never expires.
@@ -83,6 +87,8 @@ struct Case {
     has_flash_cookie: bool,
     /// Whether the site shows no form to a user who has the cookie of an earlier login.
     remembers_users: bool,
+    /// Whether the load has `denied` where it needs it.
+    is_described: bool,
     defect: Option<Defect>,
 }
 
@@ -138,6 +144,7 @@ impl Case {
             fault: pick(random, &[None, None, Some(0), Some(12)]).map(|delay| PLANNED_FAULT + delay * SECOND),
             has_flash_cookie: random.random_bool(0.3),
             remembers_users: random.random_bool(0.4),
+            is_described: true,
             defect: Some(pick(
                 random,
                 &[
@@ -168,13 +175,15 @@ impl Case {
             text += "session = '10s'\n";
         }
         // Only a fault shows that such a refusal is about the login. If a lifetime is stated, the file has to say so.
-        let expires = !matches!(self.statement, Statement::None | Statement::RollingCookie);
-        if matches!(self.denial, Denial::Status(419)) && expires {
-            text += "denied = 'status == 419'\n";
-        } else if matches!(self.denial, Denial::Page(_))
-            || (matches!(self.denial, Denial::BodyError) && expires)
-        {
-            text += "denied = \"body == 'Sign in'\"\n";
+        let is_stated = !matches!(self.statement, Statement::None | Statement::RollingCookie);
+        let denied = match self.denial {
+            Denial::Status(status @ 404..) if is_stated => Some(format!("status == {status}")),
+            Denial::BodyError if is_stated => Some("body == 'Sign in'".to_owned()),
+            Denial::Page(_) => Some("body == 'Sign in'".to_owned()),
+            _ => None,
+        };
+        if let Some(denied) = denied.filter(|_| self.is_described) {
+            writeln!(text, "denied = \"{denied}\"").unwrap();
         }
         if matches!(self.denial, Denial::BodyError) {
             text += "[target]\nerror = \"body == 'Sign in'\"\n";
@@ -247,6 +256,7 @@ impl Site {
                 Statement::ExpiresInMillis => {
                     ("", r#"{"token": "opaque", "expires_in_ms": 10000}"#.to_owned())
                 }
+                Statement::Brief => ("", r#"{"token": "opaque", "expires_in": 1}"#.to_owned()),
                 Statement::Token => ("", format!(r#"{{"token": "e30.{CLAIMS}.signature"}}"#)),
                 Statement::Cookie | Statement::RollingCookie => (COOKIE, r#"{"token": "opaque"}"#.to_owned()),
             };
@@ -267,7 +277,10 @@ impl Site {
         self.requests += 1;
         self.requests_since_login += 1;
         let age = self.now - self.logged_in_at;
-        let expires = !matches!(case.statement, Statement::None | Statement::RollingCookie);
+        let expires = !matches!(
+            case.statement,
+            Statement::None | Statement::Brief | Statement::RollingCookie
+        );
         // Like many real sites, it counts from the whole second before the login.
         let has_expired = expires && self.now >= self.logged_in_at / SECOND * SECOND + LIFETIME;
         let was_killed = case
@@ -339,6 +352,21 @@ struct Counts {
     is_untested: bool,
 }
 
+impl Counts {
+    /// The verdict that these counts give. Any error of a correct site is taken for an accusation.
+    fn exit(&self, site: &Site) -> Exit {
+        // A kill between a new login and its repetition costs an error, which lies within the fault.
+        let errors = (self.errors - self.undecided).saturating_sub(site.killed_at_once);
+        if errors * 100 > self.sent || (site.wrong_denials == 0 && errors > 0) {
+            Exit::Fail
+        } else if self.undecided > 0 || self.is_untested {
+            Exit::Inconclusive
+        } else {
+            Exit::Pass
+        }
+    }
+}
+
 fn run(case: Case) -> (Counts, Site) {
     let (format, text) = (tally_faults::format(), case.text());
     let experiment = tally_config::parse(&text, format).unwrap_or_else(|error| panic!("{text}\n{error:?}"));
@@ -398,42 +426,54 @@ fn run(case: Case) -> (Counts, Site) {
 }
 
 #[test]
-fn a_400_or_404_is_not_excused_while_the_login_lasts() {
-    for status in [400, 404] {
-        let correct = Case {
-            statement: Statement::Token,
-            denial: Denial::Status(status),
-            steps: "{ request = 'POST /orders/{{ id }}' }, { request = 'GET /account' }",
-            fault: None,
-            remembers_users: false,
-            defect: None,
-            ..Case::draw(0)
+fn generated_refusals_get_no_wrong_verdict_without_denied() {
+    let mut undecided = 0;
+    for seed in seeds(0..60) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let status = Denial::Status(pick(random, &[400, 404, 409, 419, 422]));
+        let broken = Case {
+            denial: pick(random, &[status, status, Denial::BodyError]),
+            is_described: false,
+            ..Case::draw(seed)
         };
-        let (counts, _) = run(correct);
-        assert!(counts.errors == 0 && counts.excused > 0, "{counts:?}");
-        let (counts, site) = run(Case {
-            defect: Some(Defect::Bursts(2)),
-            ..correct
-        });
-        assert!(
-            counts.errors + counts.excused / 2 >= site.wrong_denials && counts.errors > 0,
-            "{counts:?}"
-        );
+        let correct = Case {
+            defect: None,
+            ..broken
+        };
+        // Such a lifetime is nearly always over.
+        let brief = Case {
+            statement: Statement::Brief,
+            ..broken
+        };
+        for case in [correct, broken, brief] {
+            let (counts, site) = run(case);
+            let wrong = if site.wrong_denials > 0 {
+                Exit::Pass
+            } else {
+                Exit::Fail
+            };
+            assert_ne!(counts.exit(&site), wrong, "seed {seed}: {case:?}, {counts:?}");
+            undecided += counts.undecided;
+        }
     }
+    assert!(undecided > 0);
 }
 
 #[test]
-fn a_stated_lifetime_excuses_no_other_error() {
-    let (counts, site) = run(Case {
-        statement: Statement::ExpiresIn,
-        denial: Denial::Status(409),
+fn a_lifetime_of_a_second_excuses_no_denial_that_comes_at_once() {
+    let brief = Case {
+        statement: Statement::Brief,
+        denial: Denial::Status(401),
         steps: "{ request = 'GET /account' }",
+        interval: SECOND / 10,
         fault: None,
         defect: None,
         ..Case::draw(0)
-    });
-    assert!(site.expiries > 0);
-    assert_eq!((counts.errors, counts.excused), (site.expiries, 0));
+    };
+    for (defect, exit) in [(None, Exit::Pass), (Some(Defect::Forgets(3)), Exit::Inconclusive)] {
+        let (counts, site) = run(Case { defect, ..brief });
+        assert_eq!(counts.exit(&site), exit, "{counts:?}");
+    }
 }
 
 #[test]
@@ -456,18 +496,9 @@ fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
                 site.expiries + site.wrong_denials + site.leftovers,
                 "{about}"
             );
-            // A kill between a new login and its repetition costs an error, which lies within the fault.
-            let errors = (counts.errors - counts.undecided).saturating_sub(site.killed_at_once);
+            let exit = counts.exit(&site);
             // Some defects show only in a write, or in a second login.
-            let is_broken = site.wrong_denials > 0;
-            let exit = if errors * 100 > counts.sent || (!is_broken && errors > 0) {
-                Exit::Fail
-            } else if counts.undecided > 0 || counts.is_untested {
-                Exit::Inconclusive
-            } else {
-                Exit::Pass
-            };
-            if !score.add(seed, is_broken, exit) && exit != Exit::Inconclusive {
+            if !score.add(seed, site.wrong_denials > 0, exit) && exit != Exit::Inconclusive {
                 println!("{about}");
             }
             if case.defect.is_none() {
