@@ -2,20 +2,21 @@
 
 use std::borrow::Cow;
 
-use super::scan::{Index, ScanError, Token, scan};
+use super::scan::{Index, ScanError, Token, scan_from};
 use super::{Json, Kind};
 
 /// A valid JSON text and its index.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Document {
-    text: String,
-    index: Index,
+    pub(super) text: String,
+    pub(super) index: Index,
 }
 
 impl Document {
     /// Validates and indexes `text`.
     pub(crate) fn parse(text: impl AsRef<str> + Into<String>) -> Result<Self, ScanError> {
-        let index = scan(text.as_ref().as_bytes())?;
+        let mut index = Index::for_length(text.as_ref().len());
+        scan_from(text.as_ref().as_bytes(), 0, 0, &mut index)?;
         Ok(Self {
             text: text.into(),
             index,
