@@ -11,7 +11,7 @@ use super::pending::Pending;
 use super::subject::Subject;
 use super::{Pass, Reader, familiar};
 use crate::empty_reply::Empty;
-use crate::scenario::read_back::{may_be_turned_away, note_hit, review_session};
+use crate::scenario::read_back::{note_hit, review_session};
 
 /// What a response shows of a write.
 pub(super) struct Judgement {
@@ -175,7 +175,10 @@ pub(super) fn objection(
     }
 
     let scenario = subject.scenario.filter(|_| subject.load.has_login())?;
-    if may_be_turned_away(scenario, subject.item.user, is_redirected) && found != Found::Unknown {
+    let is_session_valid = found.is_miss() && subject.was_session_valid(exchange);
+    // Not even a new login vouches for such a page: it may have ended before its first read.
+    if is_absent && !is_session_valid && leads_elsewhere(pass, subject, exchange) {
+        review_session(scenario, subject.item.user, Found::Unknown, false, true);
         return Some("it was redirected, so its user's session may have expired");
     }
     if found.is_miss() && subject.has_login_changed_read(&scenario.spec.variables()) {
@@ -183,7 +186,7 @@ pub(super) fn objection(
             "it was missing, and a new login changed the read: log in to the same account each time",
         );
     }
-    if found.is_miss() && subject.was_session_valid(exchange) {
+    if is_session_valid {
         return None;
     } else if let (Found::Kept, false, Some(sent_at)) = (found, is_absent, exchange.sent.sent_ns) {
         note_hit(scenario, subject.item.user, subject.request().0, sent_at);

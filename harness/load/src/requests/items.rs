@@ -116,6 +116,8 @@ pub(crate) struct Table {
     archive: Option<Archive>,
     /// The login state of each user, by the user's number.
     pub(crate) readers: BTreeMap<u32, Reader>,
+    /// Whether a write has been seen to be kept since users last logged in for the read-back.
+    pub(crate) has_kept_since_logins: bool,
 }
 
 /// The older items, in temporary files. They are encrypted, because they hold the sessions of their users.
@@ -169,8 +171,6 @@ pub(crate) struct Reader {
     /// A read of this round does not count yet, because the session may have expired. The *review* after the round
     /// makes the user log in again, unless another read has shown that the credentials work.
     pub(crate) needs_review: bool,
-    /// Whether the first read with its new session was redirected.
-    pub(crate) is_first_read_redirected: Option<bool>,
     /// Such a review has taken place.
     pub(crate) is_reviewed: bool,
     /// The read-back has paused since the user's last login, so the session may have expired in the meantime.

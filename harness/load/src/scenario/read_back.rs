@@ -32,16 +32,6 @@ pub(crate) fn with_credentials_masked<T>(
     }
 }
 
-/// Whether a read of `user` needs a new login because it `is_redirected`. It does not if that also happens right after a login.
-pub(crate) fn may_be_turned_away(scenario: &BoundScenario, user: u32, is_redirected: bool) -> bool {
-    let mut table = scenario.items.lock();
-    let reader = table.readers.entry(user).or_default();
-    let is_usual = reader.session.is_some() && *reader.is_first_read_redirected.get_or_insert(is_redirected);
-    reader.needs_login |= is_redirected && !is_usual;
-    reader.needs_review |= is_redirected && !reader.has_tried_login;
-    is_redirected && !is_usual
-}
-
 /// Notes that a read which was sent `at` this time has found an item of `step`.
 pub(crate) fn note_hit(scenario: &BoundScenario, user: u32, step: usize, at: u64) {
     let mut table = scenario.items.lock();
@@ -83,6 +73,8 @@ pub(crate) fn review_session(
     may_be_denied: bool,
 ) -> Option<&'static str> {
     let mut table = scenario.items.lock();
+    table.has_kept_since_logins |= found == Found::Kept;
+    let has_kept = table.has_kept_since_logins;
     let reader = table.readers.entry(user).or_default();
     if !may_be_denied && !is_absent {
         reader.has_seen_item |= found != Found::Unknown;
@@ -93,10 +85,12 @@ pub(crate) fn review_session(
         return Some("its user could not log in again");
     }
 
-    let may_be_hidden = reader.has_paused_since_login && !may_be_denied;
+    // Misses that follow other reads look just like sessions that have ended meanwhile. The next round begins with them.
+    let is_late_miss = found.is_miss() && (has_kept || !reader.last_hits.is_empty());
+    let may_be_hidden = (reader.has_paused_since_login || is_late_miss) && !may_be_denied;
     reader.needs_login |= may_be_hidden;
     let is_trusted = match found {
-        // The session may have expired during a pause, so the user logs in before the read counts.
+        // The session may have expired, so the user logs in before the read counts.
         _ if may_be_hidden => false,
         // The write passes because its item is absent, which an expired session could also cause.
         Found::Kept => reader.is_reviewed,
@@ -135,7 +129,6 @@ pub(crate) fn log_in_again(
             if std::mem::take(&mut reader.needs_login) || (needs_review && !reader.has_seen_item) {
                 reader.has_tried_login = true;
                 reader.has_paused_since_login = false;
-                reader.is_first_read_redirected = None;
                 reader.last_hits.clear();
                 users.push(*user);
             }
@@ -143,6 +136,7 @@ pub(crate) fn log_in_again(
             was_waiting |= needs_review;
         }
 
+        scenario.items.lock().has_kept_since_logins &= users.is_empty();
         for users in users.chunks(CONCURRENT_LOGINS).take_while(|_| !cx.is_cancelled()) {
             let sessions = users.iter().map(|user| {
                 let mut session = steps.new_session();

@@ -391,6 +391,7 @@ fn plain() -> Case {
         reads_early: false,
         prefers_steps: false,
         has_other_names: false,
+        slow_login: None,
         check_keys: "",
         iterations: 12,
         crash: (8, 1),

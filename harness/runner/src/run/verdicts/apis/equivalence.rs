@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use tally_output::Exit;
+
 use super::case::{Case, Delay, Login, Read};
 use super::{run, seeds, verdict};
 
@@ -45,6 +47,37 @@ fn generated_apis_keep_their_verdict_when_the_sign_in_page_fails() {
             *status = 500;
         }
     });
+}
+
+#[test]
+fn generated_apis_are_not_accused_when_a_new_login_ends_soon() {
+    let accused = seeds(0..24).chain([50, 60]).filter(|seed| {
+        let case = Case {
+            defect: None,
+            delay: Delay::None,
+            is_slow_to_route: false,
+            check_keys: "read_your_writes = true\n",
+            ..draw_redirecting(2 * seed + 1)
+        };
+        // A session that ends before it has shown a kept write looks like a late service. A short page may show none.
+        if matches!(case.read, Read::Listing { page: 3, .. }) {
+            return false;
+        }
+        let (login, requests) = match case.login {
+            Some(Login::Redirects(_)) if seed % 2 == 0 => (case.login, seed % 3),
+            _ => (Some(Login::Hides), 6 + seed % 8),
+        };
+        let is_accused = |slow_login| {
+            let (report, _) = run(&Case {
+                login,
+                slow_login,
+                ..case
+            });
+            matches!(verdict(&report), Exit::Fail | Exit::Unsafe)
+        };
+        is_accused(Some(requests)) && !is_accused(None)
+    });
+    assert_eq!(accused.collect::<Vec<_>>(), [0_u64; 0]);
 }
 
 #[test]

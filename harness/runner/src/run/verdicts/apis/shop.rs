@@ -87,6 +87,7 @@ struct State {
     /// The index of the item of each stored change.
     journal: Vec<usize>,
     is_under_load: bool,
+    has_had_slow_login: bool,
     /// How many requests pass before the crash.
     requests_until_crash: Option<u32>,
     crashed: Option<u64>,
@@ -285,7 +286,16 @@ impl<'a> Shop<'a> {
             return (429, json!({}));
         }
         if route == "login" {
-            return (200, json!({ "token": format!("issued-{}", state.now) }));
+            let token = format!("issued-{}", state.now);
+            let is_read_back = state.crashed.is_some() && !state.is_under_load;
+            if let Some(requests) = case
+                .slow_login
+                .filter(|_| is_read_back && !state.has_had_slow_login)
+            {
+                state.has_had_slow_login = true;
+                state.now += TOKEN_LIFE - (requests + 1) * LATENCY;
+            }
+            return (200, json!({ "token": token }));
         }
 
         // A token is the time of its login, and dies with the process.
