@@ -33,7 +33,7 @@ struct Shop {
 
 /// A shop whose sessions last for `requests`. It states a lifetime so short that it covers any of them.
 fn shop(denial: Denial, requests: u32) -> MockServer {
-    shop_that_states(r#"{"expires_in": 1}"#, denial, requests)
+    shop_that_states(r#"{"expires_in_ms": 1}"#, denial, requests)
 }
 
 fn shop_that_states(lifetime: &'static str, denial: Denial, requests: u32) -> MockServer {
@@ -113,6 +113,23 @@ fn a_login_that_ends_before_its_time_fails_the_run_which_names_session() {
             says(&done, "with `session`");
             assert_eq!(expired_logins(&sandbox), 0);
         },
+    );
+}
+
+#[test]
+fn refusals_of_a_login_that_has_worked_name_denied_and_session() {
+    let load = format!("iterations = 9\n{LOGIN}\nrequest = 'GET /account'");
+    let done = run(
+        &Sandbox::new(),
+        &shop_that_states("", ("400 No", ""), 3),
+        &load,
+        UNHURRIED,
+    )
+    .expect_of_run(1);
+    says(&done, "1 login(s) of the load `shop` worked at first");
+    says(
+        &done,
+        "with `session` in the load, and describe that refusal with `denied`",
     );
 }
 

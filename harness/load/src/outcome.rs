@@ -23,6 +23,7 @@ pub(crate) use self::evidence::describe;
 use self::evidence::failure_cause;
 pub(crate) use self::read_back::{decoded, found, looks_unwritten, operands};
 use self::redirect::Redirect;
+use crate::early_expiry::ExpirySign;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, RequestPosition, reply_forms};
 use crate::{origins, stream, transcript};
@@ -34,9 +35,9 @@ pub(crate) struct Completed {
     pub(crate) record: RequestRecord,
     /// See [`Sent::new_connections`].
     pub(crate) new_connections: u8,
-    /// It shows that a new login has cured a denial which counts as an error: the age of the login that was denied.
+    /// It suggests that a login has ended too early: how, and the age of that login.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cured_login_age: Option<Duration>,
+    pub(crate) early_expiry: Option<(ExpirySign, Duration)>,
     /// The form of the reply to an acknowledged write, if an agent has received it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reply_form: Option<reply_forms::Form>,

@@ -186,7 +186,7 @@ impl Behavior for ScenarioUsers<'_> {
         let sent = &exchange.sent;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
         user.note_websocket(steps, step, exchange, &mut done);
-        let cured_login_age = user.take_cured_denial(step, &done);
+        let early_expiry = user.note_early_expiry(steps, (step, sent.last_byte_ns), &done);
         // An iteration that was stuck from its start has one unsent request, which only records the reason.
         let next = if let Some(why) = &user.iteration.stuck_reason {
             done.reason = Some(why.clone());
@@ -214,7 +214,7 @@ impl Behavior for ScenarioUsers<'_> {
             position: turn.position,
             record: RequestRecord { op, done },
             new_connections: sent.new_connections,
-            cured_login_age,
+            early_expiry,
             reply_form: None,
         };
         (completed, next)

@@ -206,7 +206,7 @@ impl Sender<'_> {
             position,
             record,
             new_connections: exchange.sent.new_connections,
-            cured_login_age: None,
+            early_expiry: None,
             reply_form: None,
         });
     }

@@ -116,7 +116,7 @@ impl Behavior for ModelUsers<'_> {
                 position: turn.position,
                 record,
                 new_connections: exchange.sent.new_connections,
-                cured_login_age: None,
+                early_expiry: None,
                 reply_form: None,
             },
             next,

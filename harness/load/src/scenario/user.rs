@@ -38,6 +38,8 @@ pub(super) struct User {
     pub(super) socket: SocketLife,
     /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.
     unexcused_denial: Option<(usize, Duration)>,
+    /// None until a step has succeeded under its current login.
+    refusals_since_success: Option<u8>,
     pub(super) iterations: u32,
     /// The first request of its latest iteration.
     pub(super) first_turn: Turn,
@@ -145,6 +147,7 @@ impl User {
             admission: Admission::default(),
             socket: SocketLife::default(),
             unexcused_denial: None,
+            refusals_since_success: None,
             iterations: 0,
             first_turn,
             iteration: Iteration::default(),

@@ -65,7 +65,7 @@ pub(super) fn check(
         position,
         record,
         new_connections: exchange.sent.new_connections,
-        cured_login_age: None,
+        early_expiry: None,
         reply_form: None,
     }
 }

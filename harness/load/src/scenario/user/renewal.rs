@@ -24,9 +24,13 @@ use tally_clients::Exchange;
 use tally_history::{Cause, Completion, Outcome, Status};
 
 use super::User;
+use crate::early_expiry::ExpirySign;
 use crate::jars::Jars;
 use crate::protocol::BODY_ERROR;
 use crate::scenario::step::Steps;
+
+/// After so many refusals in a row, Tally suggests that they may be denials.
+const SUSPICIOUS_REFUSALS: u8 = 3;
 
 /// The denials of one iteration.
 #[derive(Debug, Default)]
@@ -75,16 +79,26 @@ impl User {
         upload
     }
 
-    /// If `step` has succeeded after a denial that was an error: the age of the login that was denied.
-    pub(in crate::scenario) fn take_cured_denial(
+    /// If `done` suggests that a login has ended for no stated reason: how, and the age of that login.
+    pub(in crate::scenario) fn note_early_expiry(
         &mut self,
-        step: usize,
+        steps: Steps<'_>,
+        (step, now): (usize, u64),
         done: &Completion,
-    ) -> Option<Duration> {
-        let is_cured = |(denied, _): &mut (usize, Duration)| {
-            *denied == step && done.outcome == Outcome::Ok && self.is_logged_in
-        };
-        self.unexcused_denial.take_if(is_cured).map(|(_, age)| age)
+    ) -> Option<(ExpirySign, Duration)> {
+        let spec = &steps.scenario.spec;
+        if !self.is_logged_in || !spec.logs_in_again() {
+            self.refusals_since_success = None;
+        } else if done.outcome == Outcome::Ok {
+            self.refusals_since_success = Some(0);
+            let (_, age) = self.unexcused_denial.take_if(|(denied, _)| *denied == step)?;
+            return Some((ExpirySign::CuredDenial, age));
+        } else if is_refusal(done) && !done.is_denial() && spec.denied.is_none() {
+            let count = self.refusals_since_success.as_mut()?;
+            *count = count.saturating_add(1);
+            return (*count == SUSPICIOUS_REFUSALS).then(|| (ExpirySign::Refusals, self.lifetime.age(now)));
+        }
+        None
     }
 
     /// If `done` is a step of a new login that the cookies of the old one may have spoiled: excuses it, and drops both.
