@@ -33,7 +33,7 @@ struct Shop {
 
 /// A shop whose sessions last for `requests`. It states a lifetime so short that it covers any of them.
 fn shop(denial: Denial, requests: u32) -> MockServer {
-    shop_that_states(r#"{"expires_in_ms": 1}"#, denial, requests)
+    shop_that_states(r#"{"expires_in_ms": 0.001}"#, denial, requests)
 }
 
 fn shop_that_states(lifetime: &'static str, denial: Denial, requests: u32) -> MockServer {
@@ -241,7 +241,7 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
 
 /// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.
 /// Where it `breaks`, it denies every save after the third.
-fn site_with_forms(lifetime: u32, breaks: bool) -> MockServer {
+fn site_with_forms(lifetime_ms: f64, breaks: bool) -> MockServer {
     let saves = Mutex::new(0);
     MockServer::on("127.0.0.1:0", move |request| {
         let ((method, target, body), mut saves) = (parts(request), saves.lock().unwrap());
@@ -251,7 +251,7 @@ fn site_with_forms(lifetime: u32, breaks: bool) -> MockServer {
             ("POST", "/login") => response(
                 "200 OK",
                 "Set-Cookie: user=ann; Path=/\r\n",
-                format!(r#"{{"expires_in": {lifetime}}}"#).as_bytes(),
+                format!(r#"{{"expires_in_ms": {lifetime_ms}}}"#).as_bytes(),
             ),
             ("POST", _) => {
                 *saves += 1;
@@ -269,8 +269,8 @@ fn what_an_old_login_has_left_behind_is_not_held_against_the_service() {
         "login = [{ request = 'GET /login', redirects = 0, capture.form = \"regex('token-.+')\" }, { request = 'POST /login' }]",
         "login.request = 'POST /login'",
     ];
-    // A lifetime of a second is over at once, and so explains any denial. A site that then stops saving has shown too little to pass.
-    let sites = [(1, false, 0), (1, true, 3), (600, true, 1)];
+    // A lifetime of a microsecond is over at once, and so explains any denial. A site that then stops saving has shown too little to pass.
+    let sites = [(0.001, false, 0), (0.001, true, 3), (600_000.0, true, 1)];
     let cases = logins
         .into_iter()
         .flat_map(|login| sites.map(|site| (login, site)));

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::outcome::Completed;
 use crate::requests::BoundLoads;
 
 /// What suggests that a login has ended.
@@ -24,13 +23,11 @@ pub(crate) enum ExpirySign {
 pub(crate) struct EarlyExpiries(Mutex<BTreeMap<(u16, ExpirySign), (u64, Duration)>>);
 
 impl EarlyExpiries {
-    pub(crate) fn add(&self, completed: &Completed) {
-        if let Some((sign, age)) = completed.early_expiry {
-            let mut by_load = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            let (count, youngest) = by_load.entry((completed.position.load, sign)).or_insert((0, age));
-            *count += 1;
-            *youngest = age.min(*youngest);
-        }
+    pub(crate) fn add(&self, load: u16, (sign, age): (ExpirySign, Duration)) {
+        let mut by_load = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, youngest) = by_load.entry((load, sign)).or_insert((0, age));
+        *count += 1;
+        *youngest = age.min(*youngest);
     }
 
     /// The warnings, each with its remedy.

@@ -200,7 +200,9 @@ impl ServiceLoad<'_> {
             load.reply_forms.note(completed.step_and_number(load), form);
         }
         self.carriers.add(&self.client.loads, &completed);
-        self.early_expiries.add(&completed);
+        if let Some(expiry) = completed.early_expiry {
+            self.early_expiries.add(completed.position.load, expiry);
+        }
         self.observe(&completed);
         let went_to_target = !completed.record.done.elsewhere;
         if went_to_target && let Some(flights) = &self.flights {
