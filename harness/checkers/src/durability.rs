@@ -499,7 +499,7 @@ impl Durability {
                 if self.unserved_reads >= unread.count {
                     "the service did not serve these reads: find out why first; if it wants a new login, sign in under `login`"
                 } else {
-                    "check the read-back request, sign in under `login` if it is denied, and let the run finish"
+                    "check the read-back request, sign in under `login` if it is denied, lower `max_rate` in [safety] after a 429, and let the run finish"
                 },
             ));
         }
