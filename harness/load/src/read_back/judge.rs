@@ -176,8 +176,13 @@ pub(super) fn objection(
 
     let scenario = subject.scenario.filter(|_| subject.load.has_login())?;
     let is_session_valid = found.is_miss() && subject.was_session_valid(exchange);
-    // Not even a new login vouches for such a page: it may have ended before its first read.
-    if is_absent && !is_session_valid && leads_elsewhere(pass, subject, exchange) {
+    // Not even a new login vouches for another page: it may have ended before its first read. One that the rehearsal has met may
+    // be the reply for a missing item, but shows no item.
+    let is_other_page = |page: &str| !is_absent || !pass.check.observed().destinations.contains(page);
+    if found != Found::Unknown
+        && !is_session_valid
+        && other_page(pass, subject, exchange).is_some_and(is_other_page)
+    {
         review_session(scenario, subject.item.user, Found::Unknown, false, true);
         return Some("it was redirected, so its user's session may have expired");
     }
@@ -210,16 +215,19 @@ fn is_redirected(pass: &Pass<'_>, exchange: &Exchange) -> bool {
         && pass.check.observed().holds_without_redirect
 }
 
-/// Whether a read's redirects ended neither where they did in the rehearsal, nor at the same path of another node.
-/// That may be a sign-in page. Whatever its status, it shows neither the item nor whether reads work.
+/// Whether a read was redirected to a page that the rehearsal did not meet. That may be a sign-in page. Whatever its status, it
+/// shows neither the item nor whether reads work.
 pub(super) fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> bool {
+    other_page(pass, subject, exchange).is_some_and(|page| !pass.check.observed().destinations.contains(page))
+}
+
+/// Where a read [was redirected](is_redirected) to, unless that is the same path of another node.
+fn other_page<'a>(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &'a Exchange) -> Option<&'a str> {
     let response = exchange
         .response
         .as_ref()
         .filter(|_| is_redirected(pass, exchange));
-    let Some(destination) = response.and_then(Response::redirected_to) else {
-        return false;
-    };
+    let destination = response.and_then(Response::redirected_to)?;
     let mut request = Vec::new();
     subject.with_values(|values| pass.check.request.write(values, &mut request));
     // The request begins with `GET /path?query`.
@@ -228,5 +236,5 @@ pub(super) fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: 
         .nth(1)
         .unwrap_or_default();
     let is_same_path = destination.contains("://") && destination.as_bytes().ends_with(path);
-    !is_same_path && !pass.check.observed().destinations.contains(destination)
+    (!is_same_path).then_some(destination)
 }

@@ -21,6 +21,8 @@ pub(super) struct Item<'a> {
     pub(super) evidence: String,
     /// Its response was `202 Accepted`, so its effect may appear later.
     pub(super) may_apply_later: bool,
+    /// Whether a read has found it without a redirect.
+    was_found_directly: bool,
     /// The number of the user that owns the item; `None` if the load has no login.
     user: Option<u32>,
     /// The newest session, if a read made the user log in again.
@@ -44,6 +46,7 @@ impl<'a> Item<'a> {
             versions: Vec::new(),
             evidence: String::new(),
             may_apply_later: false,
+            was_found_directly: false,
             user,
             login: None,
             is_login_new: false,
@@ -117,7 +120,16 @@ impl<'a> Item<'a> {
             else {
                 return Ok(Round::Done);
             };
-            let (found, is_wanted) = judge(&exchange);
+            // A redirect may have led to a sign-in page, which can pass for the item or for its absence.
+            let is_redirected = exchange.response.iter().any(|reply| !reply.trail().is_empty());
+            let may_be_denied =
+                is_redirected && self.was_found_directly && self.user.is_some() && !has_just_logged_in;
+            let (found, is_wanted) = if may_be_denied {
+                (Found::Unknown, false)
+            } else {
+                judge(&exchange)
+            };
+            self.was_found_directly |= found == Found::Kept && !is_redirected;
             last_reply = Some(exchange);
             if is_wanted && std::mem::take(&mut was_missed) {
                 check.note_delay(Duration::from_nanos(sent_at - began));

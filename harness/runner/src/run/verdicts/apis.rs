@@ -8,6 +8,7 @@ mod case;
 mod equivalence;
 mod ids;
 mod second_items;
+mod sessions;
 mod shapes;
 mod shop;
 

@@ -2,8 +2,6 @@
 
 use std::ops::Range;
 
-use tally_output::Exit;
-
 use super::case::{Case, Delay, Login, Read};
 use super::{run, seeds, verdict};
 
@@ -40,47 +38,6 @@ fn generated_apis_keep_their_verdict_when_paths_and_fields_are_renamed() {
 }
 
 #[test]
-fn generated_apis_keep_their_verdict_when_the_sign_in_page_fails() {
-    let draw = |seed| draw_redirecting(2 * seed + 1);
-    assert_same(seeds(0..12), draw, |case| {
-        if let Some(Login::Redirects(status)) = &mut case.login {
-            *status = 500;
-        }
-    });
-}
-
-#[test]
-fn generated_apis_are_not_accused_when_a_new_login_ends_soon() {
-    let accused = seeds(0..24).chain([50, 60]).filter(|seed| {
-        let case = Case {
-            defect: None,
-            delay: Delay::None,
-            is_slow_to_route: false,
-            check_keys: "read_your_writes = true\n",
-            ..draw_redirecting(2 * seed + 1)
-        };
-        // A session that ends before it has shown a kept write looks like a late service. A short page may show none.
-        if matches!(case.read, Read::Listing { page: 3, .. }) {
-            return false;
-        }
-        let (login, requests) = match case.login {
-            Some(Login::Redirects(_)) if seed % 2 == 0 => (case.login, seed % 3),
-            _ => (Some(Login::Hides), 6 + seed % 8),
-        };
-        let is_accused = |slow_login| {
-            let (report, _) = run(&Case {
-                login,
-                slow_login,
-                ..case
-            });
-            matches!(verdict(&report), Exit::Fail | Exit::Unsafe)
-        };
-        is_accused(Some(requests)) && !is_accused(None)
-    });
-    assert_eq!(accused.collect::<Vec<_>>(), [0_u64; 0]);
-}
-
-#[test]
 #[ignore = "long: run with --ignored"]
 fn further_apis_keep_their_verdict_as_steps_and_when_renamed() {
     assert_same_as_steps(20..60);
@@ -113,7 +70,7 @@ fn assert_same_as_steps(range: Range<u64>) {
 }
 
 /// Draws a case. If its seed is odd and its read allows that, an expired token leads to a sign-in page.
-fn draw_redirecting(seed: u64) -> Case {
+pub(super) fn draw_redirecting(seed: u64) -> Case {
     let mut case = Case::draw(seed);
     if matches!(case.read, Read::ById | Read::StatusOnly) && !case.has_search_load && seed % 2 == 1 {
         case.login = Some(Login::Redirects(200));
