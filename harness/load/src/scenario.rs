@@ -230,11 +230,17 @@ impl Behavior for ScenarioUsers<'_> {
             iteration,
             socket,
             session,
+            lifetime,
             ..
         } = &mut self.users[user as usize];
         socket.end_iteration(session);
         let scenario = self.steps.scenario;
         let versions = iteration.take_versions(self.steps);
+        if !versions.is_empty()
+            && let Some(end) = lifetime.end(self.steps)
+        {
+            read_back::note_login_end(scenario, first_turn.global_user, end);
+        }
         scenario
             .items
             .insert(first_turn.position.ordinal, first_turn.global_user, versions);

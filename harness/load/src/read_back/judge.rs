@@ -175,6 +175,7 @@ pub(super) fn objection(
     }
 
     let scenario = subject.scenario.filter(|_| subject.load.has_login())?;
+    let read = (subject.item.user, exchange.sent.last_byte_ns);
     let is_session_valid = found.is_miss() && subject.was_session_valid(exchange);
     // Not even a new login vouches for another page: it may have ended before its first read. One that the rehearsal has met may
     // be the reply for a missing item, but shows no item.
@@ -183,7 +184,7 @@ pub(super) fn objection(
         && !is_session_valid
         && other_page(pass, subject, exchange).is_some_and(is_other_page)
     {
-        review_session(scenario, subject.item.user, Found::Unknown, false, true);
+        review_session(scenario, read, Found::Unknown, false, true);
         return Some("it was redirected, so its user's session may have expired");
     }
     if found.is_miss() && subject.has_login_changed_read(&scenario.spec.variables()) {
@@ -206,7 +207,7 @@ pub(super) fn objection(
                 || status.may_deny_access()
                 || request.is_declared_denial(response)
         });
-    review_session(scenario, subject.item.user, found, is_absent, may_be_denied)
+    review_session(scenario, read, found, is_absent, may_be_denied)
 }
 
 /// Whether a read was redirected, although the check has held without that.

@@ -175,6 +175,8 @@ pub(crate) struct Reader {
     pub(crate) is_reviewed: bool,
     /// The read-back has paused since the user's last login, so the session may have expired in the meantime.
     pub(crate) has_paused_since_login: bool,
+    /// From when on a stated lifetime may have ended a session that it reads with.
+    pub(crate) login_end: Option<u64>,
     /// By step: when the latest read was sent that found its item with the current session.
     pub(crate) last_hits: BTreeMap<usize, u64>,
 }

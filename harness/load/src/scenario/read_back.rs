@@ -1,5 +1,6 @@
 //! What the read-back needs of a scenario's users: a valid session, and masked credentials.
 
+use tally_base::nanos;
 use tally_core::Context;
 use tally_history::Found;
 use tally_trial::TrialError;
@@ -32,6 +33,18 @@ pub(crate) fn with_credentials_masked<T>(
     }
 }
 
+/// Notes that a login under which `user` has written may be over from `end` on. Its items are read with that login at first.
+pub(super) fn note_login_end(scenario: &BoundScenario, user: u32, end: u64) {
+    let mut table = scenario.items.lock();
+    let earliest = table
+        .readers
+        .entry(user)
+        .or_default()
+        .login_end
+        .get_or_insert(end);
+    *earliest = end.min(*earliest);
+}
+
 /// Notes that a read which was sent `at` this time has found an item of `step`.
 pub(crate) fn note_hit(scenario: &BoundScenario, user: u32, step: usize, at: u64) {
     let mut table = scenario.items.lock();
@@ -62,12 +75,12 @@ pub(crate) fn was_valid_at(scenario: &BoundScenario, user: u32, step: usize, at:
     latest.is_some_and(|latest| *latest >= at)
 }
 
-/// Updates the login state of `user` after a read, and returns why the result `found` does not count, if it does not.
+/// Updates the login state of `user` after a read that was answered `at` this time, and returns why the result `found` does not count, if it does not.
 ///
 /// A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid session.
 pub(crate) fn review_session(
     scenario: &BoundScenario,
-    user: u32,
+    (user, at): (u32, u64),
     found: Found,
     is_absent: bool,
     may_be_denied: bool,
@@ -87,7 +100,8 @@ pub(crate) fn review_session(
 
     // Misses that follow other reads look just like sessions that have ended meanwhile. The next round begins with them.
     let is_late_miss = found.is_miss() && (has_kept || !reader.last_hits.is_empty());
-    let may_be_hidden = (reader.has_paused_since_login || is_late_miss) && !may_be_denied;
+    let is_over = reader.login_end.is_some_and(|end| end <= at);
+    let may_be_hidden = (is_over || reader.has_paused_since_login || is_late_miss) && !may_be_denied;
     reader.needs_login |= may_be_hidden;
     let is_trusted = match found {
         // The session may have expired, so the user logs in before the read counts.
@@ -143,9 +157,13 @@ pub(crate) fn log_in_again(
                 steps.act_as_user(&mut session, *user);
                 session
             });
-            let sessions = untimed::log_in(steps, sessions.collect(), transport)?;
-            for (user, session) in users.iter().zip(sessions) {
-                scenario.items.lock().readers.entry(*user).or_default().session = session;
+            let began = transport.now();
+            let logins = untimed::log_in(steps, sessions.collect(), transport)?;
+            let mut table = scenario.items.lock();
+            for (user, (lifetime, session)) in users.iter().zip(logins) {
+                let reader = table.readers.entry(*user).or_default();
+                reader.session = session;
+                reader.login_end = lifetime.map(|lifetime| began.saturating_add(nanos(lifetime)));
             }
         }
     }

@@ -11,6 +11,7 @@ use tally_trial::TrialError;
 
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::step::Steps;
+use super::user::Lifetime;
 use crate::requests::{BoundLoads, Session};
 use crate::transport::Transport;
 
@@ -112,12 +113,12 @@ fn run_alone(
     Ok(script.users.remove(0).into_result())
 }
 
-/// Takes all `sessions` at once through the login. Returns each as it ended, unless it failed.
+/// Takes all `sessions` at once through the login. Returns the stated lifetime of each, and the session as it ended, unless it failed.
 pub(super) fn log_in(
     steps: Steps<'_>,
     sessions: Vec<Session>,
     transport: &dyn Transport,
-) -> Result<Vec<Option<Session>>, TrialError> {
+) -> Result<Vec<(Option<Duration>, Option<Session>)>, TrialError> {
     let mut script = Sequence::new(steps, steps.scenario.program.login_start, sessions, &|| false);
     if !script.ready.is_empty() {
         transport.run_script(script.users.len() as u32, &mut script)?;
@@ -126,13 +127,14 @@ pub(super) fn log_in(
     Ok(script
         .users
         .into_iter()
-        .map(|user| user.into_result().ok())
+        .map(|user| (user.lifetime.length(steps), user.into_result().ok()))
         .collect())
 }
 
 /// One user on its way through the setup, the login or the teardown.
 struct UntimedUser {
     session: Session,
+    lifetime: Lifetime,
     cursor: Cursor,
     /// The current step and the rest of its parallel block, which is sent one step at a time here.
     pending_steps: std::ops::Range<usize>,
@@ -170,6 +172,7 @@ impl<'a> Sequence<'a> {
         let new_user = |session: Session| UntimedUser {
             cursor: Cursor::new(start, session.draw),
             session,
+            lifetime: Lifetime::default(),
             pending_steps: 0..0,
             origin: None,
             failure: None,
@@ -297,6 +300,7 @@ impl Script for Sequence<'_> {
         let (done, is_complete) = self.steps.complete(step, &mut state.session, &exchange);
         let spec = &scenario.spec.steps[step];
         if is_complete || spec.continues {
+            state.lifetime.note(self.steps, step, &state.session, &exchange);
             // A login for the read-back does not simulate a user, so it pauses only to wait for something.
             let skips_think_time = scenario.spec.login.contains(&step) && scenario.spec.other_flows.is_none();
             let pause = match spec.think {

@@ -15,7 +15,7 @@ use tally_history::{Cause, Completion, Ending, Outcome};
 use tally_request::{Cell, CellType};
 
 use self::admission::Admission;
-use self::lifetime::Lifetime;
+pub(super) use self::lifetime::Lifetime;
 pub(crate) use self::lifetime::is_valid_token;
 use self::renewal::Renewal;
 use super::cursor::{Cursor, Latest, Pauses, Stop};
@@ -33,7 +33,7 @@ pub(super) struct User {
     is_logged_in: bool,
     /// Whether its cookies are those that an earlier login has left.
     has_cookies_of_login: bool,
-    lifetime: Lifetime,
+    pub(super) lifetime: Lifetime,
     admission: Admission,
     pub(super) socket: SocketLife,
     /// The step of the latest denial that was an error, and the age of its login, until that step succeeds.

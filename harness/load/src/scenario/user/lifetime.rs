@@ -33,7 +33,7 @@ enum Credential {
 
 /// The lifetime of a user's latest login.
 #[derive(Debug, Default)]
-pub(super) struct Lifetime {
+pub(in crate::scenario) struct Lifetime {
     /// When its first request was sent.
     began: Option<u64>,
     /// What the login has left its user with, and from when on each may be refused.
@@ -55,7 +55,13 @@ impl Lifetime {
 
     /// Notes what the response to `step` states; `session` has its cookies and captures. After the login, a response can only
     /// prolong or shorten the life of a credential.
-    pub(super) fn note(&mut self, steps: Steps<'_>, step: usize, session: &Session, exchange: &Exchange) {
+    pub(in crate::scenario) fn note(
+        &mut self,
+        steps: Steps<'_>,
+        step: usize,
+        session: &Session,
+        exchange: &Exchange,
+    ) {
         let (Some(sent), Some(response)) = (exchange.sent.sent_ns, &exchange.response) else {
             return;
         };
@@ -149,14 +155,29 @@ impl Lifetime {
 
     /// Whether the login has outlived, by `now`, a stated lifetime of something that `step` needs.
     pub(super) fn is_over(&self, steps: Steps<'_>, step: usize, now: u64) -> bool {
-        let is_past_session = (steps.scenario.spec.session)
-            .is_some_and(|session| self.age(now) + rounding_of(session) >= session);
+        let end = self.earliest_end(steps, |credential| !self.is_needless(step, credential));
+        end.is_some_and(|end| end <= now)
+    }
+
+    /// From when on any stated lifetime may be over. Nothing shows which credentials a read-back needs.
+    pub(in crate::scenario) fn end(&self, steps: Steps<'_>) -> Option<u64> {
+        self.earliest_end(steps, |_| true)
+    }
+
+    /// How long after the first request of the login that is.
+    pub(in crate::scenario) fn length(&self, steps: Steps<'_>) -> Option<Duration> {
+        self.end(steps).map(|end| self.age(end))
+    }
+
+    fn earliest_end(&self, steps: Steps<'_>, is_needed: impl Fn(&Credential) -> bool) -> Option<u64> {
+        let began = self.began?;
+        let of_session = (steps.scenario.spec.session)
+            .map(|session| began.saturating_add(nanos(session.saturating_sub(rounding_of(session)))));
         let needed = self
             .credentials
             .iter()
-            .filter(|(credential, _)| !self.is_needless(step, credential));
-        let mut ends = needed.filter_map(|(_, end)| *end);
-        self.began.is_some() && (is_past_session || ends.any(|end| end <= now))
+            .filter(|(credential, _)| is_needed(credential));
+        needed.filter_map(|(_, end)| *end).chain(of_session).min()
     }
 
     /// Whether the login is new, and yet so short that rounding may have ended it. A broken service denies it in the same way.

@@ -392,6 +392,7 @@ fn plain() -> Case {
         reads_early: false,
         prefers_steps: false,
         has_other_names: false,
+        states_lifetime: false,
         slow_login: None,
         check_keys: "",
         iterations: 12,

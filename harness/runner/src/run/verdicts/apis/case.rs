@@ -215,6 +215,8 @@ pub(super) struct Case {
     pub(super) prefers_steps: bool,
     /// Service and experiment use [`OTHER_PATHS`] and [`OTHER_FIELDS`], and another sign-in page.
     pub(super) has_other_names: bool,
+    /// Whether a login says for how long its token lasts.
+    pub(super) states_lifetime: bool,
     /// The first login of the read-back is so slow that its token lasts for only this many requests.
     pub(super) slow_login: Option<u64>,
     /// Further keys of the check.
@@ -323,6 +325,7 @@ impl Case {
             reads_early: false,
             prefers_steps: false,
             has_other_names: false,
+            states_lifetime: seed % 4 >= 2,
             slow_login: None,
             check_keys: "",
         };

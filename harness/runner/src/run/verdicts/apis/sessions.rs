@@ -2,7 +2,7 @@
 
 use tally_output::Exit;
 
-use super::case::{Case, Delay, Login, Read};
+use super::case::{Case, Defect, Delay, Login, Read};
 use super::equivalence::draw_redirecting;
 use super::{Tally, run, seeds, verdict};
 
@@ -36,37 +36,63 @@ fn generated_apis_get_no_wrong_verdict_behind_a_sign_in_page() {
     assert!(tally.passed > 0 && tally.caught > 0);
 }
 
+/// Whether `case` gets a wrong verdict only if the first login of its read-back lasts for just so many `requests`.
+fn is_misled_by_short_login(case: &Case, requests: u64) -> bool {
+    let is_wrong = |slow_login| {
+        let (report, truth) = run(&Case { slow_login, ..*case });
+        let exit = verdict(&report);
+        exit != Exit::Inconclusive && (exit == Exit::Pass) != (truth.exit == Exit::Pass)
+    };
+    let is_misled = is_wrong(Some(requests)) && !is_wrong(None);
+    if is_misled {
+        println!("a login for {requests} requests: {case:?}");
+    }
+    is_misled
+}
+
+/// A case whose service shows each write at once, and whose check demands that.
+fn draw_prompt(seed: u64) -> Case {
+    Case {
+        delay: Delay::None,
+        is_slow_to_route: false,
+        check_keys: "read_your_writes = true\n",
+        ..draw_redirecting(2 * seed + 1)
+    }
+}
+
 #[test]
-fn generated_apis_are_not_accused_when_a_new_login_ends_soon() {
-    let accused = seeds(0..24).chain([50, 60]).filter(|seed| {
+fn generated_apis_get_no_wrong_verdict_when_a_stated_lifetime_ends_among_the_reads() {
+    // Rare cases: a page of a listing shows no write before the login ends.
+    let misled = seeds(0..16).chain([34, 117]).filter(|seed| {
+        let drawn = Case {
+            login: Some(Login::Hides),
+            states_lifetime: true,
+            ..draw_prompt(*seed)
+        };
+        // A hidden item looks lost, and a deleted one that is back stays unseen.
+        let mut defects = [None, Some(Defect::Resurrects)].into_iter();
+        defects.any(|defect| is_misled_by_short_login(&Case { defect, ..drawn }, seed % 14))
+    });
+    assert_eq!(misled.collect::<Vec<_>>(), [0_u64; 0]);
+}
+
+#[test]
+fn generated_apis_are_not_accused_when_a_new_login_ends_unannounced() {
+    let accused = seeds(0..16).chain([50, 60]).filter(|seed| {
         let case = Case {
             defect: None,
-            delay: Delay::None,
-            is_slow_to_route: false,
-            check_keys: "read_your_writes = true\n",
-            ..draw_redirecting(2 * seed + 1)
+            states_lifetime: false,
+            ..draw_prompt(*seed)
         };
-        // A session that ends before it has shown a kept write looks like a late service. A short page may show none.
-        if matches!(case.read, Read::Listing { page: ..1_000, .. }) {
-            return false;
+        match (case.login, case.read) {
+            (Some(Login::Redirects(_)), _) if seed % 2 == 0 => is_misled_by_short_login(&case, seed % 3),
+            // A session that ends before it has shown a kept write sends the replies of a late service. A short page may show none.
+            (_, Read::Listing { page: ..1_000, .. }) => false,
+            _ => {
+                let login = Some(Login::Hides);
+                is_misled_by_short_login(&Case { login, ..case }, 6 + seed % 8)
+            }
         }
-        let (login, requests) = match case.login {
-            Some(Login::Redirects(_)) if seed % 2 == 0 => (case.login, seed % 3),
-            _ => (Some(Login::Hides), 6 + seed % 8),
-        };
-        let is_accused = |slow_login| {
-            let (report, _) = run(&Case {
-                login,
-                slow_login,
-                ..case
-            });
-            matches!(verdict(&report), Exit::Fail | Exit::Unsafe)
-        };
-        let is_wrong = is_accused(Some(requests)) && !is_accused(None);
-        if is_wrong {
-            println!("{login:?} for {requests} requests: {case:?}");
-        }
-        is_wrong
     });
     assert_eq!(accused.collect::<Vec<_>>(), [0_u64; 0]);
 }

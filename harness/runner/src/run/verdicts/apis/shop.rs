@@ -295,7 +295,8 @@ impl<'a> Shop<'a> {
                 state.has_had_slow_login = true;
                 state.now += TOKEN_LIFE - (requests + 1) * LATENCY;
             }
-            return (200, json!({ "token": token }));
+            let lifetime = case.states_lifetime.then_some(TOKEN_LIFE / MILLISECOND);
+            return (200, json!({ "token": token, "expires_in_ms": lifetime }));
         }
 
         // A token is the time of its login, and dies with the process.
