@@ -418,7 +418,7 @@ impl Durability {
             verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.last_found_at?)));
         coverage.extend(trial.fault_coverage(
             witnessed_writes,
-            "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
+            "keep items from before the fault: let writes succeed before it (slow logins need `users` instead of a `rate`), give each its own with `{{ id }}`, and delete only some",
         ));
         coverage.extend(crate::restarts::coverage(trial, &shielded));
         let non_atomic_loads = trial.contract.loads.iter().enumerate().filter(|(_, load)| {
