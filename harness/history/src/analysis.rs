@@ -5,8 +5,7 @@
 //! A request's *arrival* is when its successful response is complete. A fault's *impact window* has the due times of
 //! the requests that the fault can have harmed.
 //!
-//! That includes requests in flight when the fault hit. One that was due more than a second earlier counts only if it
-//! is an open stream, or lost its connection during the fault.
+//! That includes requests in flight when the fault hit. `in_flight` finds those that were due more than a second earlier.
 
 mod checks;
 mod classes;
@@ -14,6 +13,7 @@ mod distribution;
 mod failover;
 mod gaps;
 mod groups;
+mod in_flight;
 mod interval;
 mod observed;
 mod pace;
@@ -38,7 +38,6 @@ use crate::error::Result;
 use crate::frame::Tail;
 use crate::history::{Line, read_history};
 use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_shutdowns, of_single_value};
-use crate::op::{Cause, Outcome, RequestRecord};
 use crate::plugin::{Measurements, Plugin};
 use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
 use crate::row::{End, Row, with_requests_in_flight};
@@ -71,6 +70,7 @@ pub struct Analysis {
     /// Whether the history ends in a partly written frame.
     torn: bool,
     faults: Vec<FaultRecord>,
+    in_flight: in_flight::InFlight,
     /// When the last successful response arrived.
     last_arrival: Option<u64>,
     /// The longest time from due to a response, or until the client gave up.
@@ -146,7 +146,10 @@ impl Analysis {
         let row = match line {
             Line::Request(record) => {
                 let class = self.classes.classify(record);
-                let at = self.hit_by_fault_at(record).unwrap_or(record.op.intended);
+                let at = self
+                    .in_flight
+                    .hit_at(record, &self.faults)
+                    .unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 let row = Row::from_request(record, class).move_to(at);
                 if let Some(extent) = self.extents.get_mut(usize::from(record.op.load)) {
@@ -164,31 +167,6 @@ impl Analysis {
         self.last_arrival = self.last_arrival.max(row.arrival());
         self.longest_duration = self.longest_duration.max(row.waited().unwrap_or(0));
         self.rows.push(row);
-    }
-
-    /// The start of the fault that hit a long request: a stream that was open, or a request that lost its connection.
-    ///
-    /// An [impact window](Self::impact) reaches back at most one second, so an older request is counted at this time
-    /// instead of its due time. Extending the window would also excuse all other requests of that time.
-    fn hit_by_fault_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
-        let end = done.timing.done.or(done.timing.gave_up)?;
-        let after_first_second = op.intended.saturating_add(SECOND)..=end;
-        let is_stream = done.time_to_first_event().is_some();
-        if after_first_second.is_empty() || !(is_stream || done.cause == Some(Cause::Reset)) {
-            return None;
-        }
-
-        self.faults.iter().rev().find_map(|fault| {
-            let fault_start = window::of_fault(fault).from;
-            let fault_window = if is_stream {
-                fault.excused()?
-            } else {
-                fault.active()?
-            };
-            let is_explained_by_fault =
-                done.outcome == Outcome::Ok || end <= fault_window.to || done.cause == Some(Cause::Timeout);
-            (after_first_second.contains(&fault_start) && is_explained_by_fault).then_some(fault_start)
-        })
     }
 
     /// States until when the load ran, so that rates are per second of that time. The history alone cannot show it: users who wait

@@ -86,8 +86,9 @@ impl Analysis {
             let Some(endpoint) = selected_endpoint(row) else {
                 return;
             };
+            // Until a fault caught it, a request was being served.
             let wait = Window {
-                from: row.due(),
+                from: row.window_time,
                 to: row.due().saturating_add(row.waited().unwrap_or(0)),
             };
             let Some(span) = spans.get(spans.partition_point(|span| span.to <= wait.from)) else {

@@ -101,6 +101,8 @@ pub(super) struct Case {
     pub(super) have_faults_struck: bool,
     /// The first that applies to a request decides.
     pub(super) troubles: Vec<Trouble>,
+    /// How much longer every success takes. A fault that begins in that time gives the request its symptom.
+    pub(super) service_time: u64,
     /// The share of requests that fail at any time.
     pub(super) routine_errors: f64,
     /// If set, one request in so many goes to another endpoint, and only those meet the troubles.
@@ -155,6 +157,7 @@ impl Case {
             ends_with_restart: false,
             have_faults_struck: true,
             troubles: Vec::new(),
+            service_time: 0,
             routine_errors: 0.0,
             rare_endpoint: None,
             allows_errors: false,

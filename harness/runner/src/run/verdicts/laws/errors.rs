@@ -4,7 +4,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tally_output::Exit;
 
-use super::case::{Arrivals, Case, DEADLINE, Expects, FOREVER, Symptom, Trouble, WARMUP, pick};
+use super::case::{Arrivals, Case, DEADLINE, Expects, FAILURES, FOREVER, Symptom, Trouble, WARMUP, pick};
 use super::score::Score;
 use super::{plain, seeds};
 
@@ -84,6 +84,46 @@ fn generated_errors_at_any_share_get_their_true_verdict_beside_any_expectation()
         }
     }
     score.finish("errors at any share");
+}
+
+/// Each seed gives a slow service whose fault catches requests in flight, and a twin that also fails a fifth of the others.
+#[test]
+fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught() {
+    let mut score = Score::default();
+    for seed in seeds(0..24) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let start = WARMUP + random.random_range(20_000..22_000);
+        let fault = start..start + random.random_range(500..3_000);
+        let arrivals = pick(
+            random,
+            &[
+                Arrivals::Constant,
+                Arrivals::Poisson,
+                Arrivals::Users(2),
+                Arrivals::Users(8),
+            ],
+        );
+        let outage = Trouble::total(fault.clone(), pick(random, &FAILURES));
+        let correct = Case {
+            seed,
+            nodes: 1,
+            end: fault.end + 25_000,
+            faults: vec![fault],
+            service_time: random.random_range(1_100..1_950),
+            ..plain(Expects::Default, arrivals, vec![outage])
+        };
+        let broken = Case {
+            routine_errors: 0.2,
+            ..correct.clone()
+        };
+        for (case, is_broken) in [(correct, false), (broken, true)] {
+            let judged = case.judge();
+            if !score.add(seed, is_broken, judged.exit()) {
+                println!("{:?} for {case:?}", crate::run::worst(&judged.claims));
+            }
+        }
+    }
+    score.finish("slow services");
 }
 
 /// Each seed gives an endpoint that fails all of its requests, which are under 1 % of its load's, and a twin that fails none.

@@ -75,11 +75,16 @@ impl Case {
             .rare_endpoint
             .map(|every| load == 0 && id % every == every - 1);
         let symptom = self.symptom(sent, node).filter(|_| is_rare.unwrap_or(load == 0));
+        let mut starts = self.faults.iter().map(|fault| fault.start);
+        let caught_at = starts.find(|at| symptom.is_none() && (sent..sent + self.service_time).contains(at));
+        let symptom = symptom.or_else(|| self.symptom(caught_at?, node));
         let took = match symptom {
             Some(Symptom::Hang) => TIMEOUT,
             Some(Symptom::Stuck) => self.end,
             Some(Symptom::Slow) => 1_500,
-            _ => 2 + sent % 7,
+            Some(_) if let Some(at) = caught_at => at + 1 - sent,
+            Some(_) => 2 + sent % 7,
+            None => self.service_time + 2 + sent % 7,
         };
         let lag = sent - due;
         let mut record = fixtures::request(
