@@ -239,6 +239,34 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(0);
 }
 
+#[test]
+fn a_redirect_to_a_page_named_after_the_item_shows_that_it_is_missing() {
+    in_turns([(false, 0), (true, 4)], |(drops_pages, exit)| {
+        let pages = Mutex::new(BTreeMap::new());
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let ((method, target, body), mut pages) = (parts(request), pages.lock().unwrap());
+            let Some(name) = target.strip_prefix("/wiki/") else {
+                return reply(200, "an empty form");
+            };
+            match (method, pages.get(name).cloned()) {
+                ("PUT", _) if drops_pages && !super::rehearsal::is_rehearsed(target) && pages.len() > 12 => {}
+                ("PUT", _) => drop(pages.insert(name.to_owned(), body.to_owned())),
+                ("DELETE", _) => drop(pages.remove(name)),
+                (_, Some(text)) => return reply(200, &text),
+                (_, None) => return response("302 Found", &format!("Location: /new/{name}\r\n"), b""),
+            }
+            reply(200, "")
+        });
+        let load = format!(
+            "iterations = 60\n{LOGIN}\nsteps = [{{ request = 'PUT /wiki/{{{{ id }}}}', body = 'page {{{{ id }}}}.', effect = 'write' }}, \
+             {{ request = 'DELETE /wiki/{{{{ id }}}}', chance = 0.3, effect = 'delete' }}]\n\
+             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /wiki/{{{{ id }}}}'\nthat = 'body contains id'\nwithin = '0s'"
+        );
+        let flags = [UNHURRIED, &["--set", "target.redirects=1"]].concat();
+        run(&Sandbox::new(), &server, &load, &flags).expect_of_run(exit);
+    });
+}
+
 /// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.
 /// Where it `breaks`, it denies every save after the third.
 fn site_with_forms(lifetime_ms: f64, breaks: bool) -> MockServer {

@@ -179,10 +179,9 @@ pub(super) fn objection(
     let is_session_valid = found.is_miss() && subject.was_session_valid(exchange);
     // Not even a new login vouches for another page: it may have ended before its first read. One that the rehearsal has met may
     // be the reply for a missing item, but shows no item.
-    let is_other_page = |page: &str| !is_absent || !pass.check.observed().destinations.contains(page);
     if found != Found::Unknown
         && !is_session_valid
-        && other_page(pass, subject, exchange).is_some_and(is_other_page)
+        && other_page(pass, subject, exchange).is_some_and(|page| !is_absent || page == Page::Unknown)
     {
         review_session(scenario, read, Found::Unknown, false, true);
         return Some("it was redirected, so its user's session may have expired");
@@ -219,11 +218,18 @@ fn is_redirected(pass: &Pass<'_>, exchange: &Exchange) -> bool {
 /// Whether a read was redirected to a page that the rehearsal did not meet. That may be a sign-in page. Whatever its status, it
 /// shows neither the item nor whether reads work.
 pub(super) fn leads_elsewhere(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> bool {
-    other_page(pass, subject, exchange).is_some_and(|page| !pass.check.observed().destinations.contains(page))
+    other_page(pass, subject, exchange) == Some(Page::Unknown)
+}
+
+/// Whether the rehearsal has met a page.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Page {
+    Known,
+    Unknown,
 }
 
 /// Where a read [was redirected](is_redirected) to, unless that is the same path of another node.
-fn other_page<'a>(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &'a Exchange) -> Option<&'a str> {
+fn other_page(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &Exchange) -> Option<Page> {
     let response = exchange
         .response
         .as_ref()
@@ -237,5 +243,17 @@ fn other_page<'a>(pass: &Pass<'_>, subject: &Subject<'_>, exchange: &'a Exchange
         .nth(1)
         .unwrap_or_default();
     let is_same_path = destination.contains("://") && destination.as_bytes().ends_with(path);
-    (!is_same_path).then_some(destination)
+    // A page may be named after the item, as when a wiki leads from `/wiki/NAME` to `/new/NAME`.
+    let name = str::from_utf8(path).unwrap_or_default().rsplit('/').next();
+    let folder = destination
+        .rsplit_once('/')
+        .filter(|(folder, last)| !folder.is_empty() && Some(*last) == name);
+    let is_met = |known: &String| {
+        known == destination
+            || folder
+                .zip(known.rsplit_once('/'))
+                .is_some_and(|(own, other)| own.0 == other.0)
+    };
+    let is_known = pass.check.observed().destinations.iter().any(is_met);
+    (!is_same_path).then_some(if is_known { Page::Known } else { Page::Unknown })
 }
