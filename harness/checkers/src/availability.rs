@@ -31,7 +31,7 @@ const SEPARATE_FAULTS: &str = "another fault may have prolonged the outage: move
 const SHORTEN_FAULT: &str = "if that fault takes a while to harm, end it sooner and keep it apart from others, or expect a longer `time_to_recover`";
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
-const LOG_IN: &str = "find out why the service denies access after the fault. If logins end by themselves, set `session`; credentials that no `login` renews have to outlast the fault";
+const LOG_IN: &str = "find out why the service denies access after the fault; if the load sends credentials that no `login` renews, they have to outlast it, and if logins end by themselves, set `session`";
 const CHECK_CREDENTIALS: &str =
     "the service denied access before any fault too, so check the credentials, and whether it forgets logins";
 const ADD_READS: &str = "add a load or a step that reads, to see whether reads recover by the deadline";
