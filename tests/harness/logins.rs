@@ -239,32 +239,53 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(0);
 }
 
+/// Writes and deletes the pages of a wiki under a login, and expects this `exit` code. The wiki forgets the first `dropped` pages
+/// of the load. `missing` makes the response for a page, from its name and whether the load has deleted it.
+fn run_wiki(dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
+    let state = Mutex::new((BTreeMap::<String, Option<String>>::new(), 0));
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        let ((method, target, body), (pages, writes)) = (parts(request), &mut *state.lock().unwrap());
+        let Some(name) = target.strip_prefix("/wiki/") else {
+            return reply(200, "an empty form");
+        };
+        let is_of_load = !super::rehearsal::is_rehearsed(target);
+        *writes += usize::from(method == "PUT" && is_of_load);
+        match (method, pages.get(name).cloned()) {
+            ("PUT", _) if is_of_load && *writes <= dropped => {}
+            ("PUT", _) => drop(pages.insert(name.to_owned(), Some(body.to_owned()))),
+            ("DELETE", _) => drop(pages.insert(name.to_owned(), None)),
+            (_, Some(Some(text))) => return reply(200, &text),
+            (_, page) => return missing(name, is_of_load && page.is_some()),
+        }
+        reply(200, "")
+    });
+    let load = format!(
+        "iterations = 40\n{LOGIN}\nsteps = [{{ request = 'PUT /wiki/{{{{ id }}}}', body = 'page {{{{ id }}}}.', effect = 'write' }}, \
+         {{ request = 'DELETE /wiki/{{{{ id }}}}', chance = 0.3, effect = 'delete' }}]\n\
+         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /wiki/{{{{ id }}}}'\nthat = 'body contains id'\nwithin = '0s'"
+    );
+    let flags = [UNHURRIED, &["--set", "target.redirects=1"]].concat();
+    run(&Sandbox::new(), &server, &load, &flags).expect_of_run(exit);
+}
+
 #[test]
 fn a_redirect_to_a_page_named_after_the_item_shows_that_it_is_missing() {
-    in_turns([(false, 0), (true, 4)], |(drops_pages, exit)| {
-        let pages = Mutex::new(BTreeMap::new());
-        let server = MockServer::on("127.0.0.1:0", move |request| {
-            let ((method, target, body), mut pages) = (parts(request), pages.lock().unwrap());
-            let Some(name) = target.strip_prefix("/wiki/") else {
-                return reply(200, "an empty form");
-            };
-            match (method, pages.get(name).cloned()) {
-                ("PUT", _) if drops_pages && !super::rehearsal::is_rehearsed(target) && pages.len() > 12 => {}
-                ("PUT", _) => drop(pages.insert(name.to_owned(), body.to_owned())),
-                ("DELETE", _) => drop(pages.remove(name)),
-                (_, Some(text)) => return reply(200, &text),
-                (_, None) => return response("302 Found", &format!("Location: /new/{name}\r\n"), b""),
-            }
-            reply(200, "")
-        });
-        let load = format!(
-            "iterations = 60\n{LOGIN}\nsteps = [{{ request = 'PUT /wiki/{{{{ id }}}}', body = 'page {{{{ id }}}}.', effect = 'write' }}, \
-             {{ request = 'DELETE /wiki/{{{{ id }}}}', chance = 0.3, effect = 'delete' }}]\n\
-             [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /wiki/{{{{ id }}}}'\nthat = 'body contains id'\nwithin = '0s'"
-        );
-        let flags = [UNHURRIED, &["--set", "target.redirects=1"]].concat();
-        run(&Sandbox::new(), &server, &load, &flags).expect_of_run(exit);
+    let to_form = |name: &str, _| response("302 Found", &format!("Location: /new/{name}\r\n"), b"");
+    in_turns([(0, 0), (6, 4)], |(dropped, exit)| {
+        run_wiki(dropped, to_form, exit)
     });
+}
+
+#[test]
+fn deleted_items_that_stay_unclear_hide_no_loss_behind_them() {
+    let missing = |_: &str, is_deleted| {
+        if is_deleted {
+            reply(200, "archived")
+        } else {
+            reply(404, "")
+        }
+    };
+    run_wiki(6, missing, 4);
 }
 
 /// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.

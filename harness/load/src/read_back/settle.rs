@@ -269,6 +269,9 @@ impl Reader<'_> {
                     &progress.kept
                 };
                 list.borrow_mut().insert(pending.write);
+                if let Some(spec) = subject.scenario {
+                    scenario::note_kept(spec);
+                }
             }
             std::mem::take(&mut pending.is_miss_doubted) && !pass.is_early
         };

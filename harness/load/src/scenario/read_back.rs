@@ -58,6 +58,11 @@ pub(crate) fn note_hit(scenario: &BoundScenario, user: u32, step: usize, at: u64
     *latest = at.max(*latest);
 }
 
+/// Notes that a write is settled as kept. One that is read in every round would put the misses behind it in doubt for ever.
+pub(crate) fn note_kept(scenario: &BoundScenario) {
+    scenario.items.lock().has_kept_since_logins = true;
+}
+
 /// Whether the login of `user` is still that of the load, or has worked before.
 pub(crate) fn may_new_login_help(scenario: &BoundScenario, user: u32) -> bool {
     let table = scenario.items.lock();
@@ -86,7 +91,6 @@ pub(crate) fn review_session(
     may_be_denied: bool,
 ) -> Option<&'static str> {
     let mut table = scenario.items.lock();
-    table.has_kept_since_logins |= found == Found::Kept;
     let has_kept = table.has_kept_since_logins;
     let reader = table.readers.entry(user).or_default();
     if !may_be_denied && !is_absent {
