@@ -272,7 +272,7 @@ fn run_wiki(dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
 fn a_redirect_to_a_page_named_after_the_item_shows_that_it_is_missing() {
     let to_form = |name: &str, _| response("302 Found", &format!("Location: /new/{name}\r\n"), b"");
     in_turns([(0, 0), (6, 4)], |(dropped, exit)| {
-        run_wiki(dropped, to_form, exit)
+        run_wiki(dropped, to_form, exit);
     });
 }
 

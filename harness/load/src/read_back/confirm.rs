@@ -188,15 +188,13 @@ impl Reader<'_> {
         };
         let is_unmarked = finding.is_return && doubts::lacks_mark(check);
         // A refused write also spoils the claims of those after it.
-        let writes = subject.item.versions[..=subject.own]
-            .iter()
-            .filter(|version| version.is_acknowledged && version.effect.is_some());
-        let refusal = writes.rev().find_map(|version| {
-            subject
-                .load
-                .reply_forms
-                .possible_refusal((version.step, version.n))
+        let last = finding.contradicts.unwrap_or(subject.own);
+        let versions = subject.item.versions[..=last].iter().enumerate();
+        let writes = versions.filter(|(index, version)| {
+            version.is_acknowledged && (version.effect.is_some() || *index == last)
         });
+        let refusal = (writes.rev())
+            .find_map(|(_, version)| (subject.load.reply_forms).possible_refusal((version.step, version.n)));
         let mut proof = Proof::Lacking;
         let doubt: &dyn Fn() -> Doubt = if !finding.is_proven {
             &|| never_held_doubt(subject, exchange)

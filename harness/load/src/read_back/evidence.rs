@@ -33,6 +33,8 @@ pub(super) struct Finding {
     pub(super) is_proven: bool,
     /// The miss is an item that should be gone.
     pub(super) is_return: bool,
+    /// The latest version whose acknowledgement the miss contradicts, if that need not be the write itself.
+    pub(super) contradicts: Option<usize>,
 }
 
 impl Finding {
@@ -42,6 +44,7 @@ impl Finding {
             why,
             is_proven: true,
             is_return: false,
+            contradicts: None,
         }
     }
 }
@@ -350,6 +353,7 @@ impl<'a> Evidence<'a> {
             );
             return Finding {
                 is_return: true,
+                contradicts: self.later_versions().last(),
                 ..Finding::new(Found::Gone, why)
             };
         }
@@ -420,6 +424,7 @@ impl<'a> Evidence<'a> {
             is_proven: (promise.is_rehearsed || was_found(acknowledged_path))
                 && (are_later_steps_rehearsed || (!may_be_removed && was_found(path))),
             is_return: !promise.value,
+            contradicts: Some(promise.version),
         }
     }
 

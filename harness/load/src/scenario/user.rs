@@ -473,11 +473,6 @@ impl User {
         let versions = &mut self.iteration.versions;
         if effect.is_some() {
             done.needs_read_back = is_acknowledged;
-            if is_acknowledged {
-                let request = scenario.steps[step].request();
-                let form = crate::requests::reply_forms::form(request, exchange);
-                steps.load.reply_forms.note((step, turn.position.n), form);
-            }
         } else {
             let is_harmless = scenario
                 .harmless_steps
@@ -488,6 +483,10 @@ impl User {
             }
             // Of a step in a loop, only the last pass is kept.
             versions.retain(|version| (version.step, version.is_acknowledged) != (step, is_acknowledged));
+        }
+        if is_acknowledged {
+            let form = crate::requests::reply_forms::form(scenario.steps[step].request(), exchange);
+            steps.load.reply_forms.note((step, turn.position.n), form);
         }
         let was_retried = done.attempts.saturating_sub(done.resent) > 1;
         versions.push(Version {

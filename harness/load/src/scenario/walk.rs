@@ -236,7 +236,7 @@ impl<'a> Walk<'a> {
 
         let spec = &steps.scenario.spec;
         let (done, is_complete) = steps.complete(step, &mut self.session, &exchange);
-        if spec.steps[step].effect.is_some() && done.is_acknowledged() {
+        if !spec.login.contains(&step) && done.is_acknowledged() {
             let form = crate::requests::reply_forms::form(steps.scenario.steps[step].request(), &exchange);
             steps.load.reply_forms.note((step, self.session.n as u32), form);
         }

@@ -341,7 +341,9 @@ impl Shape {
                 format!("[[load.steps]]\nrepeat = '1..3'\n{inner}")
             }
         };
-        let mut steps = first + &rest;
+        // A step without an `effect` can be refused too.
+        let is_undeclared = self.refusal.is_some() && self.defect.is_none() && self.seed % 3 == 2;
+        let mut steps = first + &rest.replacen("effect = 'write'\n", "", usize::from(is_undeclared));
         if self.refusal == Some(REFUSING_REDIRECT) {
             steps = steps.replace(
                 "[[load.steps]]\n",
@@ -377,6 +379,15 @@ impl Shape {
              [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET {path}'\nthat = \"{that}\"\n",
             self.seed
         )
+    }
+
+    /// Whether a write that is this request of the load gets the `refusal`. Some services refuse several in a row.
+    const fn refuses(&self, request: u32) -> bool {
+        if self.seed % 3 == 1 {
+            request % 8 >= 4
+        } else {
+            request % 4 == 1
+        }
     }
 
     /// Whether a correct service should pass.

@@ -36,13 +36,14 @@ fn each_shape_that_once_had_a_wrong_verdict_has_its_true_one() {
     };
 
     #[rustfmt::skip]
-    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 19] = [
+    let kinds: [(&str, Flow, fn(&mut Shape), Exit); 20] = [
         ("a freed id in a loop", Churns, |shape| shape.title = Title::NumberedId, Pass),
         ("a lost id in a loop", CreatesMore, |shape| (shape.title, shape.has_victim, shape.defect) = (Title::Id, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a loss beside another pass's delete", Churns, |shape| (shape.check, shape.has_victim, shape.defect) = (WHOLE, false, Some(Defect::RollsBack(1))), Unsafe),
         ("a removal that takes another line", Flow::AppendsAndRemoves, |shape| shape.defect = Some(Defect::RemovesMore { takes_note: false }), Unsafe),
         ("a removal that takes the note", Flow::AppendsAndRemoves, |shape| shape.defect = Some(Defect::RemovesMore { takes_note: true }), Unsafe),
-        ("a refused update", UpdatesAndDeletes, |shape| shape.refusal = Some(("ok", "false")), Inconclusive),
+        ("a refused update and delete", UpdatesAndDeletes, |shape| shape.refusal = Some(("ok", "false")), Inconclusive),
+        ("a refused update without an effect", Flow::Recolours, |shape| (shape.seed, shape.refusal) = (2, Some(("code", "17"))), Inconclusive),
         ("a refusal that only its redirect shows", Nothing, |shape| (shape.key, shape.refusal) = (Key::Uuid, Some(REFUSING_REDIRECT)), Inconclusive),
         ("a loss among redirected writes", Nothing, |shape| (shape.refusal, shape.has_victim, shape.defect) = (Some(REFUSING_REDIRECT), false, Some(Defect::RollsBack(3))), Unsafe),
         ("the idempotency keys of an earlier run", Nothing, |shape| (shape.has_idempotency_keys, shape.has_earlier_run) = (true, true), Inconclusive),

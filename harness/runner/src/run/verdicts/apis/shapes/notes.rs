@@ -277,10 +277,10 @@ impl<'a> Notes<'a> {
                     None => (404, json!({})),
                 };
             }
-            (["create" | "update", key, ..], _)
+            (["create" | "update" | "delete", key, ..], _)
                 if let Some((field, value)) = self.shape.refusal
-                    && (path[0] == "update" || self.shape.flow == Flow::Nothing)
-                    && state.load_requests.is_some_and(|count| count % 4 == 1) =>
+                    && (path[0] != "create" || self.shape.flow == Flow::Nothing)
+                    && state.load_requests.is_some_and(|count| self.shape.refuses(count)) =>
             {
                 let mut reply = acknowledgement(key);
                 reply[field] = serde_json::from_str(value).unwrap();
