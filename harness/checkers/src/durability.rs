@@ -497,7 +497,7 @@ impl Durability {
                     first.unwrap_or_default()
                 ),
                 if self.unserved_reads >= unread.count {
-                    "the service did not serve these reads: find out why first; if it wants a new login, sign in under `login`"
+                    "the service did not serve these reads: find out why first. If it gives a server error or an `error` for a deleted item, leave out the deletes or narrow `error`"
                 } else {
                     "check the read-back request, sign in under `login` if it is denied, lower `max_rate` in [safety] after a 429, and let the run finish"
                 },

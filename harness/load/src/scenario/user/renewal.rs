@@ -87,13 +87,14 @@ impl User {
         done: &Completion,
     ) -> Option<(ExpirySign, Duration)> {
         let spec = &steps.scenario.spec;
+        let is_about_content = matches!(done.status, Some(Status::Http(409 | 412 | 422)));
         if !self.is_logged_in || !spec.logs_in_again() {
             self.refusals_since_success = None;
         } else if done.outcome == Outcome::Ok {
             self.refusals_since_success = Some(0);
             let (_, age) = self.unexcused_denial.take_if(|(denied, _)| *denied == step)?;
             return Some((ExpirySign::CuredDenial, age));
-        } else if is_refusal(done) && !done.is_denial() && spec.denied.is_none() {
+        } else if is_refusal(done) && !done.is_denial() && !is_about_content && spec.denied.is_none() {
             let count = self.refusals_since_success.as_mut()?;
             *count = count.saturating_add(1);
             return (*count == SUSPICIOUS_REFUSALS).then(|| (ExpirySign::Refusals, self.lifetime.age(now)));
