@@ -239,9 +239,9 @@ fn a_read_back_does_not_keep_sending_an_expired_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(0);
 }
 
-/// Writes and deletes the pages of a wiki under a login, and expects this `exit` code. The wiki forgets the first `dropped` pages
-/// of the load. `missing` makes the response for a page, from its name and whether the load has deleted it.
-fn run_wiki(dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
+/// Writes and deletes the pages of a wiki under a login, checks `that` of each, and expects this `exit` code. The wiki forgets the first
+/// `dropped` pages of the load. `missing` makes the response for a page, from its name and whether the load has deleted it.
+fn run_wiki(that: &str, dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
     let state = Mutex::new((BTreeMap::<String, Option<String>>::new(), 0));
     let server = MockServer::on("127.0.0.1:0", move |request| {
         let ((method, target, body), (pages, writes)) = (parts(request), &mut *state.lock().unwrap());
@@ -260,9 +260,9 @@ fn run_wiki(dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
         reply(200, "")
     });
     let load = format!(
-        "iterations = 40\n{LOGIN}\nsteps = [{{ request = 'PUT /wiki/{{{{ id }}}}', body = 'page {{{{ id }}}}.', effect = 'write' }}, \
+        "iterations = 40\n{LOGIN}\nsteps = [{{ request = 'PUT /wiki/{{{{ id }}}}', body = {{ text = '{{{{ id }}}}' }}, effect = 'write' }}, \
          {{ request = 'DELETE /wiki/{{{{ id }}}}', chance = 0.3, effect = 'delete' }}]\n\
-         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /wiki/{{{{ id }}}}'\nthat = 'body contains id'\nwithin = '0s'"
+         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /wiki/{{{{ id }}}}'\nthat = \"{that}\"\nwithin = '0s'"
     );
     let flags = [UNHURRIED, &["--set", "target.redirects=1"]].concat();
     run(&Sandbox::new(), &server, &load, &flags).expect_of_run(exit);
@@ -272,7 +272,7 @@ fn run_wiki(dropped: usize, missing: fn(&str, bool) -> Vec<u8>, exit: i32) {
 fn a_redirect_to_a_page_named_after_the_item_shows_that_it_is_missing() {
     let to_form = |name: &str, _| response("302 Found", &format!("Location: /new/{name}\r\n"), b"");
     in_turns([(0, 0), (6, 4)], |(dropped, exit)| {
-        run_wiki(dropped, to_form, exit);
+        run_wiki("body contains id", dropped, to_form, exit);
     });
 }
 
@@ -280,12 +280,12 @@ fn a_redirect_to_a_page_named_after_the_item_shows_that_it_is_missing() {
 fn deleted_items_that_stay_unclear_hide_no_loss_behind_them() {
     let missing = |_: &str, is_deleted| {
         if is_deleted {
-            reply(200, "archived")
+            reply(200, r#"{"archived": true}"#)
         } else {
             reply(404, "")
         }
     };
-    run_wiki(6, missing, 4);
+    run_wiki("json('$.text') == id", 6, missing, 4);
 }
 
 /// A site that remembers its users, and then shows them no login form. Its forms have a token, which ends after each third save.
