@@ -1,16 +1,18 @@
 //! A stream as a JSON list, so that checks and captures can read it: server-sent events (HTML Standard, section 9.2.6) or JSON Lines.
 
-use crate::json::{Builder, Document, Json, ScanError};
+use serde_json::Value;
+
+use crate::json::{Json, Validator};
 
 /// A list of the complete events, each with `event`, `id` and `data`. Data that is not JSON is a string.
-pub(crate) fn to_json(stream: &str) -> Result<Document, ScanError> {
-    let mut list = Builder::with_capacity(2 * stream.len());
-    list.open("[");
-    let mut is_first = true;
+pub(crate) fn to_json(stream: &str) -> String {
+    let mut list = String::with_capacity(2 * stream.len());
+    list.push('[');
     let mut name = "";
     let mut id = None;
     // Each line of data, with a line feed after it.
     let mut data = String::new();
+    let mut validator = Validator::default();
 
     for line in lines(stream) {
         let (field, value) = match line.bytes().position(|byte| byte == b':') {
@@ -22,10 +24,7 @@ pub(crate) fn to_json(stream: &str) -> Result<Document, ScanError> {
             // A blank line ends the event. Its id carries over to later events, as the standard requires.
             _ if line.is_empty() => {
                 if let Some(data) = data.strip_suffix('\n') {
-                    if !std::mem::take(&mut is_first) {
-                        list.punctuate(',');
-                    }
-                    push_event(name, id, data, &mut list);
+                    push_event(name, id, data, &mut validator, &mut list);
                 }
                 name = "";
                 data.clear();
@@ -36,8 +35,7 @@ pub(crate) fn to_json(stream: &str) -> Result<Document, ScanError> {
             _ => {}
         }
     }
-    list.close(']');
-    list.finish()
+    list + "]"
 }
 
 /// The complete lines of a stream, which end with CR, LF or both.
@@ -66,73 +64,47 @@ pub(crate) fn lines_to_json(stream: &str) -> Option<String> {
     Some(format!("[{}]", documents.join(",")))
 }
 
-fn push_event(name: &str, id: Option<&str>, data: &str, list: &mut Builder) {
-    list.open("{");
-    list.literal(r#""event""#);
-    list.punctuate(':');
+fn push_event(name: &str, id: Option<&str>, data: &str, validator: &mut Validator, list: &mut String) {
+    list.push_str(if list == "[" {
+        r#"{"event":"#
+    } else {
+        r#",{"event":"#
+    });
     match name {
-        "" => list.literal(r#""message""#),
-        name => list.string(name),
+        "" => list.push_str(r#""message""#),
+        name => push_string(name, list),
     }
-    list.punctuate(',');
-    list.literal(r#""id""#);
-    list.punctuate(':');
+    list.push_str(r#","id":"#);
     match id {
-        Some(id) => list.string(id),
-        None => list.literal("null"),
+        Some(id) => push_string(id, list),
+        None => list.push_str("null"),
     }
-    list.punctuate(',');
-    list.literal(r#""data""#);
-    list.punctuate(':');
-    list.json_or_string(data);
-    list.close('}');
+    list.push_str(r#","data":"#);
+    if validator.accepts(data) {
+        list.push_str(data);
+    } else {
+        push_string(data, list);
+    }
+    list.push('}');
+}
+
+/// Appends `text` as a JSON string.
+fn push_string(text: &str, json: &mut String) {
+    if text.bytes().any(|byte| matches!(byte, b'"' | b'\\' | ..0x20)) {
+        json.push_str(&Value::from(text).to_string());
+    } else {
+        json.extend(["\"", text, "\""]);
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The text of the list, whose index must be the one that a scan of that text gives.
-    fn listed(stream: &str) -> String {
-        let list = to_json(stream).unwrap();
-        let text = list.root().json().text();
-        assert_eq!(list, Document::parse(text).unwrap(), "{stream:?}");
-        text.to_owned()
-    }
-
-    #[test]
-    fn any_data_is_indexed_as_a_scan_would() {
-        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
-        let (deep, too_deep) = (nested(125), nested(126));
-        let samples = [
-            "",
-            " 1 ",
-            "[]",
-            "[1, {",
-            "[1e999, x",
-            "1e999",
-            "{\"a\": [\"\\n\"]}",
-            "1 2",
-            "a\tb",
-            "]",
-            &deep,
-            &too_deep,
-        ];
-        for first in samples {
-            for second in samples {
-                let list = listed(&format!(
-                    "data: {first}\n\nevent: {first}\nid: {second}\ndata: {second}\n\n"
-                ));
-                assert_eq!(Json::parse(&list).unwrap().elements().len(), 2, "{list}");
-            }
-        }
-        assert_eq!(listed(""), "[]");
-    }
-
     #[test]
     fn an_id_with_a_nul_is_ignored() {
         assert_eq!(
-            listed("id: 1\n\nid: 2\0\ndata: 3\n\n"),
+            to_json("id: 1\n\nid: 2\0\ndata: 3\n\n"),
             r#"[{"event":"message","id":"1","data":3}]"#
         );
     }
@@ -148,7 +120,7 @@ mod tests {
     fn only_complete_events_with_data_are_listed() {
         let stream = ": hi\r\n\r\nevent: a\rid: 7\rdata:{\"n\": 1.10}\r\revent: lost\n\ndata:  \"x\ndata\n\ndata: cut\n";
         assert_eq!(
-            listed(stream),
+            to_json(stream),
             r#"[{"event":"a","id":"7","data":{"n": 1.10}},{"event":"message","id":"7","data":" \"x\n"}]"#
         );
     }

@@ -1,6 +1,5 @@
 //! Reads JSON in place. A tree of `serde_json::Value` would round numbers to floats and limit the nesting depth.
 
-mod builder;
 mod document;
 mod scan;
 
@@ -12,9 +11,8 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-pub(crate) use self::builder::Builder;
 pub(crate) use self::document::{Document, Node};
-pub(crate) use self::scan::ScanError;
+pub(crate) use self::scan::{ScanError, Validator};
 use crate::number::{Number, is_number};
 
 /// The nesting depth up to which two values are compared; also `serde_json`'s limit for a tree.

@@ -346,7 +346,7 @@ impl<'a> ResponseView<'a> {
                 "the body is JSON Lines, which are read as a list only with `stream`; in a read-back, search `body`".to_owned(),
             ))
         } else if self.is_event_stream() {
-            Ok(crate::events::to_json(text)?)
+            Ok(Document::parse(crate::events::to_json(text))?)
         } else {
             Err(Unreadable::NotJson)
         }

@@ -2,21 +2,20 @@
 
 use std::borrow::Cow;
 
-use super::scan::{Index, ScanError, Token, scan_from};
+use super::scan::{Index, ScanError, Token, scan};
 use super::{Json, Kind};
 
 /// A valid JSON text and its index.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Document {
-    pub(super) text: String,
-    pub(super) index: Index,
+    text: String,
+    index: Index,
 }
 
 impl Document {
     /// Validates and indexes `text`.
     pub(crate) fn parse(text: impl AsRef<str> + Into<String>) -> Result<Self, ScanError> {
-        let mut index = Index::for_length(text.as_ref().len());
-        scan_from(text.as_ref().as_bytes(), 0, 0, &mut index)?;
+        let index = scan(text.as_ref().as_bytes())?;
         Ok(Self {
             text: text.into(),
             index,

@@ -16,7 +16,7 @@ pub(crate) enum ScanError {
 }
 
 /// A value, or the name of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Token {
     /// Its range in the text.
     pub(super) start: u32,
@@ -29,7 +29,7 @@ pub(super) struct Token {
 }
 
 /// The tokens of a text, in the order in which they begin.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(super) struct Index {
     pub(super) tokens: Vec<Token>,
     /// Whether it may be beyond what RFC 8259 calls interoperable: nested [`MAX_DEPTH`] deep, or with half a surrogate pair, or
@@ -37,26 +37,37 @@ pub(super) struct Index {
     pub(super) is_extreme: bool,
 }
 
-impl Index {
-    pub(super) fn for_length(bytes: usize) -> Self {
-        Self {
-            // A typical response has a token for every 6 to 10 bytes.
-            tokens: Vec::with_capacity(bytes / 6 + 1),
-            is_extreme: false,
-        }
-    }
-}
-
-/// Adds to `index` the value that reaches from `start` to the end of `text`, and lies within `depth` containers.
-pub(super) fn scan_from(text: &[u8], start: usize, depth: usize, index: &mut Index) -> Result<(), ScanError> {
+pub(super) fn scan(text: &[u8]) -> Result<Index, ScanError> {
     u32::try_from(text.len()).map_err(|_| ScanError::TooLong)?;
     let mut scanner = Scanner {
         text,
-        index: std::mem::take(index),
+        index: Index {
+            // A typical response has a token for every 6 to 10 bytes.
+            tokens: Vec::with_capacity(text.len() / 6 + 1),
+            is_extreme: false,
+        },
     };
-    let scanned = scanner.document(start, depth);
-    *index = scanner.index;
-    scanned.ok_or(ScanError::NotJson)
+    scanner.document().ok_or(ScanError::NotJson)?;
+    Ok(scanner.index)
+}
+
+/// Validates many short texts, with one buffer for all their tokens.
+#[derive(Debug, Default)]
+pub(crate) struct Validator(Vec<Token>);
+
+impl Validator {
+    pub(crate) fn accepts(&mut self, text: &str) -> bool {
+        self.0.clear();
+        let index = Index {
+            tokens: std::mem::take(&mut self.0),
+            is_extreme: false,
+        };
+        let text = text.as_bytes();
+        let mut scanner = Scanner { text, index };
+        let is_valid = u32::try_from(text.len()).is_ok() && scanner.document().is_some();
+        self.0 = scanner.index.tokens;
+        is_valid
+    }
 }
 
 /// Each method takes the offset at which its part begins, and returns the offset after it; none if the text is invalid.
@@ -66,9 +77,10 @@ struct Scanner<'a> {
 }
 
 impl Scanner<'_> {
-    fn document(&mut self, mut at: usize, outer_depth: usize) -> Option<()> {
+    fn document(&mut self) -> Option<()> {
         // The innermost open container, and its closing bracket. While one is open, its `next` is the one around it.
-        let (mut container, mut closer, mut depth) = (0, 0, outer_depth);
+        let (mut container, mut closer, mut depth) = (0, 0, 0);
+        let mut at = 0;
         loop {
             at = self.blanks(at);
             if let opener @ (b'[' | b'{') = *self.text.get(at)? {
@@ -89,7 +101,7 @@ impl Scanner<'_> {
             // After a value, containers close until a comma announces the next.
             loop {
                 at = self.blanks(at);
-                if depth == outer_depth {
+                if depth == 0 {
                     return (at == self.text.len()).then_some(());
                 }
                 let byte = *self.text.get(at)?;
