@@ -13,6 +13,12 @@ use crate::window::{self, Window};
 pub(super) struct InFlight(Vec<Option<u64>>);
 
 impl InFlight {
+    /// Whether a request of `load` that had `waited` so long when a fault began was failing without it: no success took half as long.
+    pub(super) fn was_overdue(&self, load: u16, waited: u64) -> bool {
+        let slowest = self.0.get(usize::from(load)).copied().flatten();
+        slowest.is_some_and(|slowest| waited / 2 > slowest)
+    }
+
     /// The start of the fault that hit `record`, if that is an open stream, a request that lost its connection, or one that failed
     /// although it was not overdue yet. Takes the records in the order of the history.
     pub(super) fn hit_at(
@@ -48,8 +54,7 @@ impl InFlight {
             } else {
                 fault.active()?
             };
-            // A request that had waited twice as long as any success was failing without the fault.
-            let was_overdue = slowest.is_some_and(|slowest| start.saturating_sub(op.intended) / 2 > slowest);
+            let was_overdue = self.was_overdue(op.load, start.saturating_sub(op.intended));
             let may_be_hit = is_stream || done.cause == Some(Cause::Reset) || !was_overdue;
             let is_explained = is_ok || end <= fault_window.to || done.cause == Some(Cause::Timeout);
             (after_first_second.contains(&start) && may_be_hit && is_explained).then_some(start)

@@ -86,9 +86,10 @@ impl Analysis {
             let Some(endpoint) = selected_endpoint(row) else {
                 return;
             };
-            // Until a fault caught it, a request was being served.
+            // Until a fault caught it, a request was being served, unless the fault only ended its hang.
+            let was_overdue = self.in_flight.was_overdue(load, row.window_time - row.due());
             let wait = Window {
-                from: row.window_time,
+                from: if was_overdue { row.due() } else { row.window_time },
                 to: row.due().saturating_add(row.waited().unwrap_or(0)),
             };
             let Some(span) = spans.get(spans.partition_point(|span| span.to <= wait.from)) else {

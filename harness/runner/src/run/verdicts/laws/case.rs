@@ -22,6 +22,8 @@ pub(super) enum Symptom {
     Hang,
     /// It times out only after the load has ended.
     Stuck,
+    /// It hangs until the first fault resets its connection.
+    HangUntilFault,
     /// It succeeds after 1.5 s.
     Slow,
     /// It gets a 429, which a check allows.

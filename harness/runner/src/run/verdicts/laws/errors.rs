@@ -126,6 +126,18 @@ fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught
     score.finish("slow services");
 }
 
+#[test]
+fn a_fault_excuses_no_hang_that_it_only_ends() {
+    for from in [WARMUP, 3_000] {
+        let hang = Trouble::total(from..6_000, Symptom::HangUntilFault);
+        let case = Case {
+            end: 15_000,
+            ..plain(Expects::Default, Arrivals::Users(2), vec![hang])
+        };
+        assert_ne!(case.judge().exit(), Exit::Pass, "from {from}");
+    }
+}
+
 /// Each seed gives an endpoint that fails all of its requests, which are under 1 % of its load's, and a twin that fails none.
 #[test]
 fn generated_rare_endpoints_that_always_fail_do_not_pass() {

@@ -81,6 +81,7 @@ impl Case {
         let took = match symptom {
             Some(Symptom::Hang) => TIMEOUT,
             Some(Symptom::Stuck) => self.end,
+            Some(Symptom::HangUntilFault) => self.faults[0].start + 1 - sent,
             Some(Symptom::Slow) => 1_500,
             Some(_) if let Some(at) = caught_at => at + 1 - sent,
             Some(_) => 2 + sent % 7,
@@ -121,7 +122,7 @@ impl Case {
             }
             Some(silent) => {
                 done.outcome = Outcome::Unknown;
-                done.cause = Some(if silent != Symptom::Reset {
+                done.cause = Some(if matches!(silent, Symptom::Hang | Symptom::Stuck) {
                     Cause::Timeout
                 } else {
                     Cause::Reset
