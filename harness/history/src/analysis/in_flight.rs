@@ -36,7 +36,7 @@ impl InFlight {
         };
         let is_ok = done.outcome == Outcome::Ok;
         if is_ok && Some(wait.length()) > *slowest {
-            let mut disturbed = faults.iter().filter_map(FaultRecord::excused);
+            let mut disturbed = faults.iter().filter_map(FaultRecord::active);
             if disturbed.all(|window| window.intersect(wait).length() == 0) {
                 *slowest = Some(wait.length());
             }
