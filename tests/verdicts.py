@@ -32,6 +32,7 @@ SEEDS = {
     "generated_apis_are_not_accused_when_a_new_login": 2_000,
     "ends_among_the_reads": 2_000,
     "generated_slow_services": 1_000,
+    "generated_hangs": 1_000,
     "behind_a_sign_in_page": 2_000,
 }
 

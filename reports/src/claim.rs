@@ -80,6 +80,8 @@ pub enum Reason {
     FaultUnconfirmed,
     /// The end of an outage was not observed, or not precisely enough.
     NoRecovery,
+    /// A fault ended requests that had long been waiting, so their own outcome is unknown.
+    Stalled,
     /// No failover was observed.
     NoFailover,
     /// A metric has no data.

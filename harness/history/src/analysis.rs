@@ -27,6 +27,7 @@ mod waiting;
 pub use distribution::Distribution;
 pub use observed::Observations;
 pub use parts::Part;
+pub use waiting::BadWait;
 
 use hdrhistogram::Histogram;
 
@@ -70,7 +71,7 @@ pub struct Analysis {
     /// Whether the history ends in a partly written frame.
     torn: bool,
     faults: Vec<FaultRecord>,
-    in_flight: in_flight::InFlight,
+    stalls: Vec<in_flight::Stall>,
     /// When the last successful response arrived.
     last_arrival: Option<u64>,
     /// The longest time from due to a response, or until the client gave up.
@@ -121,12 +122,14 @@ impl Analysis {
         analysis.users = users::Users::new(trial.directory(), &analysis.classes.contract);
         analysis.extents = vec![pace::Extent::default(); analysis.classes.contract.loads.len()];
 
+        let mut caught = Vec::new();
         let tail = read_history(&trial.history_path(), plugins, |line| {
-            analysis.add(line);
+            analysis.add(line, &mut caught);
             visit(line);
         })?;
         analysis.torn = tail != Tail::Clean;
         analysis.rows.close_chunk();
+        analysis.stalls = analysis.stalls_among(&caught);
         analysis.users.finish(&analysis.classes.contract);
 
         analysis.samples = trial.series()?.0;
@@ -142,16 +145,18 @@ impl Analysis {
         Ok(analysis)
     }
 
-    fn add(&mut self, line: Line<'_>) {
+    /// Indexes `line`. A long request that a fault caught also goes to `caught`, unless it is a stream that had begun.
+    fn add(&mut self, line: Line<'_>, caught: &mut Vec<Row>) {
         let row = match line {
             Line::Request(record) => {
                 let class = self.classes.classify(record);
-                let at = self
-                    .in_flight
-                    .hit_at(record, &self.faults)
-                    .unwrap_or(record.op.intended);
+                let hit_at = in_flight::hit_at(record, &self.faults);
+                let at = hit_at.unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 let row = Row::from_request(record, class).move_to(at);
+                if hit_at.is_some() && record.done.time_to_first_event().is_none() {
+                    caught.push(row);
+                }
                 if let Some(extent) = self.extents.get_mut(usize::from(record.op.load)) {
                     extent.add(record, &row);
                 }

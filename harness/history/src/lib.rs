@@ -106,7 +106,7 @@ pub use aftermath::{
     Aftermath, CrashTrace, DEAD_NODES, FileLoss, INTERFERENCE, MISSED_DATA_EXTENSION, NO_VOLUME_EXTENSION,
     Shutdown,
 };
-pub use analysis::{Analysis, Distribution, Observations, Part};
+pub use analysis::{Analysis, BadWait, Distribution, Observations, Part};
 pub use bounds::{Bounds, rank_below_percentile};
 pub use carriers::{CARRIERS, Carriers};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};

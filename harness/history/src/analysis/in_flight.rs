@@ -2,62 +2,128 @@
 //!
 //! An impact window reaches back at most one second, so an older request is counted at the start of the fault instead of its due time.
 //! Extending the window would also excuse all other requests of that time.
+//!
+//! Such a request is *stalled* if it had already waited much longer than its endpoint's successes take. Nothing shows whether it would
+//! have succeeded without the fault, so it can neither fail a service nor be left out of a pass.
 
-use super::SECOND;
+use std::collections::BTreeMap;
+
+use super::classes::ClassMatch;
+use super::{Analysis, BadWait, SECOND};
 use crate::op::{Cause, Outcome, RequestRecord};
 use crate::record::FaultRecord;
+use crate::row::Row;
+use crate::selection::Selection;
+use crate::summary::histogram;
 use crate::window::{self, Window};
 
-/// By load: the nanoseconds that its slowest success outside the faults has taken so far.
-#[derive(Debug, Default)]
-pub(super) struct InFlight(Vec<Option<u64>>);
+/// The share of an endpoint's successes that show its ordinary wait. It leaves out the few slow ones of a cold start.
+const ORDINARY_SHARE: f64 = 0.99;
 
-impl InFlight {
-    /// Whether a request of `load` that had `waited` so long when a fault began was failing without it: no success took half as long.
-    pub(super) fn was_overdue(&self, load: u16, waited: u64) -> bool {
-        let slowest = self.0.get(usize::from(load)).copied().flatten();
-        slowest.is_some_and(|slowest| waited / 2 > slowest)
+/// A request that was stalled when a fault caught it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stall {
+    pub(super) class: u32,
+    /// From its due time until the first fault that it met.
+    pub(super) wait: Window,
+    /// The time that decides its windows.
+    counted_at: u64,
+}
+
+/// The start of the fault that hit `record`, if that is an open stream or a request that failed.
+pub(super) fn hit_at(RequestRecord { op, done }: &RequestRecord, faults: &[FaultRecord]) -> Option<u64> {
+    let end = done.timing.done.or(done.timing.gave_up)?;
+    let after_first_second = op.intended.saturating_add(SECOND)..=end;
+    if after_first_second.is_empty() {
+        return None;
+    }
+    let (is_ok, is_stream) = (done.outcome == Outcome::Ok, done.time_to_first_event().is_some());
+    if is_ok && !is_stream {
+        return None;
+    }
+    if done.cause == Some(Cause::Timeout) && !is_stream {
+        // No later fault takes over the victims of an earlier one.
+        return first_met(op.intended, faults).filter(|start| after_first_second.contains(start));
+    }
+    faults.iter().rev().find_map(|fault| {
+        let start = window::of_fault(fault).from;
+        let fault_window = if is_stream {
+            fault.excused()?
+        } else {
+            fault.active()?
+        };
+        let is_explained = is_ok || end <= fault_window.to || done.cause == Some(Cause::Timeout);
+        (after_first_second.contains(&start) && is_explained).then_some(start)
+    })
+}
+
+/// When a request that was `due` then would meet its first fault, or the outage after one.
+fn first_met(due: u64, faults: &[FaultRecord]) -> Option<u64> {
+    let injected = faults.iter().filter(|fault| fault.effective.is_some());
+    let not_over = injected.map(window::of_fault).filter(|impact| impact.to > due);
+    not_over.map(|impact| impact.from.max(due)).min()
+}
+
+impl Analysis {
+    /// Those of the `caught` requests that had waited twice as long as is ordinary when they met their first fault. An endpoint
+    /// without a success outside the faults has no ordinary wait.
+    pub(super) fn stalls_among(&self, caught: &[Row]) -> Vec<Stall> {
+        if caught.is_empty() {
+            return Vec::new();
+        }
+        let undisturbed_wait = |row: &Row| {
+            let end = row.due().saturating_add(row.waited().unwrap_or(0));
+            Window {
+                from: row.due(),
+                to: first_met(row.due(), &self.faults).map_or(end, |met| met.min(end)),
+            }
+        };
+        let endpoint = |row: &Row| {
+            let class = &self.classes.all[row.class as usize];
+            (class.load, class.step, class.request)
+        };
+
+        let mut latencies = BTreeMap::new();
+        for row in caught {
+            latencies.entry(endpoint(row)).or_insert_with(histogram);
+        }
+        self.rows.scan(&[Window::ALWAYS], |row| {
+            if let Some((latency, of_endpoint)) = row.latency().zip(latencies.get_mut(&endpoint(row)))
+                && undisturbed_wait(row).length() == latency
+            {
+                of_endpoint.saturating_record(latency);
+            }
+        });
+        let longest_ordinary: BTreeMap<_, u64> = (latencies.into_iter())
+            .map(|(endpoint, latencies)| (endpoint, latencies.value_at_quantile(ORDINARY_SHARE)))
+            .collect();
+
+        let stalls = caught.iter().filter_map(|row| {
+            let wait = undisturbed_wait(row);
+            let is_stalled = wait.length() >= SECOND && wait.length() / 2 > longest_ordinary[&endpoint(row)];
+            (is_stalled && self.is_bad_request(row, BadWait::Failed)).then_some(Stall {
+                class: row.class,
+                wait,
+                counted_at: row.window_time,
+            })
+        });
+        stalls.collect()
     }
 
-    /// The start of the fault that hit `record`, if that is an open stream, a request that lost its connection, or one that failed
-    /// although it was not overdue yet. Takes the records in the order of the history.
-    pub(super) fn hit_at(
-        &mut self,
-        RequestRecord { op, done }: &RequestRecord,
-        faults: &[FaultRecord],
-    ) -> Option<u64> {
-        let end = done.timing.done.or(done.timing.gave_up)?;
-        let load = usize::from(op.load);
-        self.0.resize(self.0.len().max(load + 1), None);
-        let slowest = &mut self.0[load];
-        let wait = Window {
-            from: op.intended,
-            to: end,
-        };
-        let is_ok = done.outcome == Outcome::Ok;
-        if is_ok && Some(wait.length()) > *slowest {
-            let mut disturbed = faults.iter().filter_map(FaultRecord::active);
-            if disturbed.all(|window| window.intersect(wait).length() == 0) {
-                *slowest = Some(wait.length());
-            }
-        }
+    /// The selected requests that were stalled within `spans`, but count outside them.
+    pub(super) fn stalls_in(&self, selection: &Selection, spans: &[Window]) -> Vec<Stall> {
+        let class_matches = self.classes.select(selection);
+        let stalls = self.stalls.iter().filter(|stall| {
+            class_matches[stall.class as usize] == ClassMatch::Selected
+                && !Window::any_contains(spans, stall.counted_at)
+                && spans.iter().any(|span| span.intersect(stall.wait).length() > 0)
+        });
+        stalls.copied().collect()
+    }
 
-        let after_first_second = op.intended.saturating_add(SECOND)..=end;
-        let is_stream = done.time_to_first_event().is_some();
-        if after_first_second.is_empty() || (is_ok && !is_stream) {
-            return None;
-        }
-        faults.iter().rev().find_map(|fault| {
-            let start = window::of_fault(fault).from;
-            let fault_window = if is_stream {
-                fault.excused()?
-            } else {
-                fault.active()?
-            };
-            let was_overdue = self.was_overdue(op.load, start.saturating_sub(op.intended));
-            let may_be_hit = is_stream || done.cause == Some(Cause::Reset) || !was_overdue;
-            let is_explained = is_ok || end <= fault_window.to || done.cause == Some(Cause::Timeout);
-            (after_first_second.contains(&start) && may_be_hit && is_explained).then_some(start)
-        })
+    /// The waits of the selected requests that were stalled within `spans` until a fault caught them, and so count outside `spans`.
+    pub fn stalled_waits(&self, selection: &Selection, spans: &[Window]) -> Vec<Window> {
+        let stalls = self.stalls_in(selection, spans);
+        stalls.iter().map(|stall| stall.wait).collect()
     }
 }

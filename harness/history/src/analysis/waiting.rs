@@ -3,8 +3,7 @@
 //! These users send nothing while they wait. If a service hangs for half of a trial, it may fail only one request per
 //! user, so the share of failed requests would hide the outage.
 //!
-//! A request is *bad* if it took longer than the given limit or, without a limit, if it failed. It *hung* if it also
-//! had no response after a wait of `SETTLING` or more.
+//! The caller says which requests are *bad*. One *hung* if it also had no response after a wait of `SETTLING_TIME` or more.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +14,17 @@ use crate::record::FaultRecord;
 use crate::row::{End, Row};
 use crate::selection::Selection;
 use crate::window::{Window, merged};
+
+/// The requests whose wait is lost time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BadWait {
+    /// Those that failed.
+    Failed,
+    /// Also those that were stalled until a fault caught them, which may have failed without it.
+    FailedOrStalled,
+    /// Those that took longer than so many nanoseconds.
+    SlowerThan(u64),
+}
 
 /// The requests of one load that were pending at one node in one second.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,15 +49,15 @@ impl Pending {
 }
 
 impl Analysis {
-    /// The share of `spans` in which the `users` of `load` waited for requests that took longer than `limit` nanoseconds, or
-    /// without a limit for requests that failed. The result is weighted by this load's share of the selected requests.
+    /// The share of `spans` in which the `users` of `load` waited for `bad` requests. The result is weighted by this load's share of the
+    /// selected requests.
     pub fn waiting_share(
         &self,
         selection: &Selection,
         spans: &[Window],
         load: u16,
         users: u32,
-        limit: Option<u64>,
+        bad: BadWait,
     ) -> f64 {
         let spans = merged(spans.iter().map(|span| span.intersect(self.load_window())));
         let class_matches = self.classes.select(selection);
@@ -56,7 +66,7 @@ impl Analysis {
             (class.load == load && class_matches[row.class as usize] == ClassMatch::Selected)
                 .then_some((class.step, class.request))
         };
-        let is_bad = |row: &Row| self.is_bad_request(row, limit);
+        let is_bad = |row: &Row| self.is_bad_request(row, bad);
 
         let mut has_bad_request = false;
         self.rows
@@ -69,10 +79,11 @@ impl Analysis {
         // The waits for an endpoint whose requests are mostly bad do not count as lost time, because the share of bad
         // requests already shows them.
         let mut good_minus_bad = BTreeMap::<_, i64>::new();
-        let mut requests_of_all_loads = 0_u64;
+        let (mut requests_of_load, mut requests_of_all_loads) = (0_u64, 0_u64);
         self.rows.scan(&spans, |row| {
             requests_of_all_loads += u64::from(class_matches[row.class as usize] != ClassMatch::Excluded);
             if let Some(endpoint) = selected_endpoint(row) {
+                requests_of_load += 1;
                 *good_minus_bad.entry(endpoint).or_default() += if is_bad(row) { -1 } else { 1 };
             }
         });
@@ -81,15 +92,13 @@ impl Analysis {
 
         // The successes of one node say nothing about the users who wait for another.
         let mut pending_by_node = BTreeMap::<Option<u16>, BTreeMap<u64, Pending>>::new();
-        let mut requests_of_load = 0_u64;
         self.rows.scan(&[Window::ALWAYS], |row| {
             let Some(endpoint) = selected_endpoint(row) else {
                 return;
             };
-            // Until a fault caught it, a request was being served, unless the fault only ended its hang.
-            let was_overdue = self.in_flight.was_overdue(load, row.window_time - row.due());
+            // The wait of a request that a fault caught begins with that fault.
             let wait = Window {
-                from: if was_overdue { row.due() } else { row.window_time },
+                from: row.window_time,
                 to: row.due().saturating_add(row.waited().unwrap_or(0)),
             };
             let Some(span) = spans.get(spans.partition_point(|span| span.to <= wait.from)) else {
@@ -98,10 +107,7 @@ impl Analysis {
 
             let is_mostly_good = || good_minus_bad.get(&endpoint).is_none_or(|balance| *balance > 0);
             let counts_as_bad = is_bad(row) && is_mostly_good();
-            let has_hung = counts_as_bad
-                && row.duration().is_none()
-                && u128::from(wait.length()) >= SETTLING_TIME.as_nanos();
-            requests_of_load += u64::from(span.contains(wait.from));
+            let has_hung = counts_as_bad && row.duration().is_none() && is_long(wait);
             // A request that was due before the span counts in it only if it hung after a fault.
             if span.contains(wait.from) || (has_hung && follows_fault(wait, &faults)) {
                 let seconds = pending_by_node
@@ -110,6 +116,21 @@ impl Analysis {
                 add_wait(seconds, wait.intersect(*span), counts_as_bad, has_hung);
             }
         });
+
+        if bad == BadWait::FailedOrStalled {
+            for stall in self.stalls_in(selection, &spans) {
+                requests_of_all_loads += 1;
+                let class = &self.classes.all[stall.class as usize];
+                if class.load == load {
+                    requests_of_load += 1;
+                    let seconds = pending_by_node.entry(class.node).or_default();
+                    let parts = spans.iter().map(|span| span.intersect(stall.wait));
+                    for part in parts.filter(|part| part.length() > 0) {
+                        add_wait(seconds, part, true, is_long(stall.wait));
+                    }
+                }
+            }
+        }
 
         let users_per_node = users.div_ceil(pending_by_node.len().max(1) as u32);
         let seconds = pending_by_node.values().flat_map(BTreeMap::values);
@@ -120,17 +141,22 @@ impl Analysis {
         (lost_nanos / total_user_nanos).min(1.0) * share_of_load
     }
 
-    fn is_bad_request(&self, row: &Row, limit: Option<u64>) -> bool {
-        match limit {
+    pub(super) fn is_bad_request(&self, row: &Row, bad: BadWait) -> bool {
+        match bad {
             // Until it is sent, a request may be waiting for Tally.
-            Some(limit) => row.latency() > Some(limit.saturating_add(row.lag().unwrap_or(0))),
-            None if self.classes.is_exempt(&self.classes.all[row.class as usize]) => false,
-            None => matches!(
+            BadWait::SlowerThan(limit) => row.latency() > Some(limit.saturating_add(row.lag().unwrap_or(0))),
+            _ if self.classes.is_exempt(&self.classes.all[row.class as usize]) => false,
+            _ => matches!(
                 row.end,
                 End::Refused | End::Failed | End::Unanswered | End::Stopped
             ),
         }
     }
+}
+
+/// Whether `wait` is long enough to be a hang.
+fn is_long(wait: Window) -> bool {
+    u128::from(wait.length()) >= SETTLING_TIME.as_nanos()
 }
 
 /// Whether `wait` began after one of `faults` had ended, and overlaps none of them.

@@ -131,6 +131,10 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
                     "is undecided",
                     "check whether the service is still failing, or raise the rate for a more precise time",
                 ),
+                Reason::Stalled => (
+                    "is undecided",
+                    "start the fault later, or shorten `target.timeout`, so that such requests end by themselves",
+                ),
                 Reason::NoData => (
                     "has no data",
                     "lengthen the phase, raise the rate, or drop the expectation",

@@ -12,7 +12,9 @@ pub(super) use disturbance::Disturbance;
 
 use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{Analysis, InvalidReason, Summary, TrialValidity, Window, WindowSummary, window_name};
+use tally_history::{
+    Analysis, BadWait, InvalidReason, Summary, TrialValidity, Window, WindowSummary, window_name,
+};
 use tally_reports::{ExpectationLine, Reason};
 
 use self::decide::Case;
@@ -66,6 +68,7 @@ impl Evaluator<'_> {
             plan,
             error_window: window,
             window,
+            failed_waits: BadWait::Failed,
         }
         .judge()
     }

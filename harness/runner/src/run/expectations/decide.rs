@@ -8,7 +8,7 @@
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{FaultRecord, Observations, SETTLING_TIME, Validity, Window, WindowSummary};
+use tally_history::{BadWait, FaultRecord, Observations, SETTLING_TIME, Validity, Window, WindowSummary};
 use tally_reports::{ExpectationLine, Reason};
 
 use super::{Disturbance, Evaluator};
@@ -23,6 +23,8 @@ pub(super) struct Case<'a> {
     pub(super) error_window: &'a WindowSummary,
     /// The requests for all other metrics.
     pub(super) window: &'a WindowSummary,
+    /// The waits of a closed load that count against a limit on errors.
+    pub(super) failed_waits: BadWait,
 }
 
 /// Whether `occurrence` belongs to the fault `name` of the experiment file, as `crash` and `crash#2` do to `crash`.
@@ -223,10 +225,42 @@ impl Case<'_> {
                 format!("cannot tell: {}, but {excuse}", self.describe_values(held)),
             );
         }
+        if held == Some(true)
+            && let Some(line) = self.doubt_stalls()
+        {
+            return line;
+        }
         ExpectationLine {
             held,
             ..self.unknown(Reason::Missed, self.describe_values(held))
         }
+    }
+
+    /// *Cannot tell*, if the expectation holds only because a fault took over requests that had long been waiting in vain.
+    fn doubt_stalls(self) -> Option<ExpectationLine> {
+        let spans = &self.error_window.spans;
+        let waits = (self.trial.analysis).stalled_waits(&self.expectation.selection, spans);
+        let longest = waits.iter().map(|wait| wait.length()).max()?;
+
+        let due_within = waits.iter().filter(|wait| Window::any_contains(spans, wait.from));
+        let timed_out = due_within.count() as u64;
+        let mut worst = self.error_window.clone();
+        worst.counts.offered += timed_out;
+        worst.counts.sent += timed_out;
+        worst.counts.timeout += timed_out;
+        let had_they_failed = Case {
+            error_window: &worst,
+            failed_waits: BadWait::FailedOrStalled,
+            ..self
+        };
+        (had_they_failed.holds(&[]) != Some(true)).then(|| {
+            let shown = format!(
+                "cannot tell: {} request(s) had waited for up to {} when a fault ended them, and may have failed without it",
+                waits.len(),
+                Unit::Time.format_value(longest as f64 / 1e9)
+            );
+            self.unknown(Reason::Stalled, shown)
+        })
     }
 
     /// Whether it holds for all values that the service can have had without `disturbances`.
@@ -329,12 +363,12 @@ impl Case<'_> {
 
     /// The share of their time that users waited, if it exceeds what `limit` allows and `disturbances` cannot explain it.
     fn excessive_waiting_share(self, limit: Limit, disturbances: &[Disturbance]) -> Option<f64> {
-        let (window, latency_limit, allowed_share) = match limit {
-            Limit::Errors(share) => (self.error_window, None, share),
-            Limit::Latency { nanos, beyond } => (self.window, Some(nanos), beyond),
+        let (window, bad, allowed_share) = match limit {
+            Limit::Errors(share) => (self.error_window, self.failed_waits, share),
+            Limit::Latency { nanos, beyond } => (self.window, BadWait::SlowerThan(nanos), beyond),
             Limit::Recovery(_) => return None,
         };
-        let share = self.waiting_share(window, latency_limit);
+        let share = self.waiting_share(window, bad);
 
         // Disturbances explain a wait only if they can have hit so many requests, for so long.
         let disturbed_share: f64 = disturbances
@@ -342,17 +376,17 @@ impl Case<'_> {
             .map(|disturbance| disturbance.delayed_share(window))
             .sum();
         let is_too_widespread = share - disturbed_share > allowed_share;
-        let is_too_long = || match latency_limit {
-            Some(latency_limit) => {
+        let is_too_long = || match bad {
+            BadWait::SlowerThan(latency_limit) => {
                 let is_of_requests = true;
                 let delay: f64 = disturbances
                     .iter()
                     .map(|disturbance| disturbance.max_delay_seconds(Function::Max, is_of_requests))
                     .sum();
                 let relaxed_limit = latency_limit.saturating_add((delay * 1e9) as u64);
-                self.waiting_share(window, Some(relaxed_limit)) > allowed_share
+                self.waiting_share(window, BadWait::SlowerThan(relaxed_limit)) > allowed_share
             }
-            None => !disturbances
+            BadWait::Failed | BadWait::FailedOrStalled => !disturbances
                 .iter()
                 .any(|disturbance| disturbance.may_cause_timeouts()),
         };
@@ -360,16 +394,15 @@ impl Case<'_> {
         is_excessive.then_some(share)
     }
 
-    /// The share of `window` in which users waited for responses slower than `latency_limit` nanoseconds, or without a
-    /// limit for requests that failed. It is summed over the closed loads.
-    fn waiting_share(self, window: &WindowSummary, latency_limit: Option<u64>) -> f64 {
+    /// The share of `window` in which users waited for `bad` requests. It is summed over the closed loads.
+    fn waiting_share(self, window: &WindowSummary, bad: BadWait) -> f64 {
         let shares = self.plan.closed.iter().map(|load| {
             self.trial.analysis.waiting_share(
                 &self.expectation.selection,
                 &window.spans,
                 load.load as u16,
                 load.users,
-                latency_limit,
+                bad,
             )
         });
         shares.sum()

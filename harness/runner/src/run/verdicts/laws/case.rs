@@ -22,7 +22,7 @@ pub(super) enum Symptom {
     Hang,
     /// It times out only after the load has ended.
     Stuck,
-    /// It hangs until the first fault resets its connection.
+    /// It hangs until the next fault begins, and then has that fault's symptom.
     HangUntilFault,
     /// It succeeds after 1.5 s.
     Slow,

@@ -126,16 +126,69 @@ fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught
     score.finish("slow services");
 }
 
+/// Each seed gives a service that stops answering some seconds before its fault, which then ends the waits. It might have answered in
+/// time, so the only true verdict is *cannot tell*. Its twin answers until the fault.
 #[test]
-fn a_fault_excuses_no_hang_that_it_only_ends() {
-    for from in [WARMUP, 3_000] {
-        let hang = Trouble::total(from..6_000, Symptom::HangUntilFault);
-        let case = Case {
-            end: 15_000,
-            ..plain(Expects::Default, Arrivals::Users(2), vec![hang])
+fn generated_hangs_that_a_fault_ends_neither_pass_nor_fail() {
+    let mut wrong = Vec::new();
+    for seed in seeds(0..40) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let start = WARMUP + random.random_range(4_000..12_000);
+        let fault = start..start + random.random_range(500..3_000);
+        let arrivals = [
+            Arrivals::Constant,
+            Arrivals::Poisson,
+            Arrivals::Users(1),
+            Arrivals::Users(4),
+        ];
+        let expects = [Expects::Default, Expects::Latency, Expects::Nothing];
+        let mut troubles = vec![Trouble::total(fault.clone(), pick(random, &FAILURES))];
+        // A few slow successes after the start and after the fault do not make a hang ordinary.
+        if random.random_bool(0.3) {
+            troubles.extend([0, fault.end].map(|from| Trouble::total(from..from + 50, Symptom::Slow)));
+        }
+        let correct = Case {
+            seed,
+            end: fault.end + random.random_range(12_000..20_000),
+            faults: vec![fault],
+            has_healthy_load: random.random_bool(0.3),
+            ..plain(pick(random, &expects), pick(random, &arrivals), troubles)
         };
-        assert_ne!(case.judge().exit(), Exit::Pass, "from {from}");
+
+        let mut hanging = correct.clone();
+        let from = (start - 3_500).saturating_sub(random.random_range(0..6_000));
+        (hanging.troubles).push(Trouble::total(from..start, Symptom::HangUntilFault));
+        if random.random_bool(0.3) {
+            (hanging.harmless_faults).push((start - 400..start - 300, "pause"));
+        }
+        for (case, exit) in [(correct, Exit::Pass), (hanging, Exit::Inconclusive)] {
+            let judged = case.judge();
+            if judged.exit() != exit {
+                println!(
+                    "{:?}: {:?} for {case:?}",
+                    judged.exit(),
+                    crate::run::worst(&judged.claims)
+                );
+                wrong.push(seed);
+            }
+        }
     }
+    assert!(wrong.is_empty(), "seeds with another verdict: {wrong:?}");
+}
+
+#[test]
+fn a_timeout_counts_for_the_fault_that_it_met_first() {
+    let case = Case {
+        harmless_faults: vec![(7_500..7_600, "pause")],
+        ..plain(
+            Expects::Default,
+            Arrivals::Constant,
+            vec![Trouble::total(6_000..6_400, Symptom::Hang)],
+        )
+    };
+    let summary = case.judge().report.summary;
+    let timeouts = |window| summary.window(window).unwrap().counts.timeout;
+    assert_eq!(["during:f0", "during:f1"].map(timeouts), [8, 0]);
 }
 
 /// Each seed gives an endpoint that fails all of its requests, which are under 1 % of its load's, and a twin that fails none.

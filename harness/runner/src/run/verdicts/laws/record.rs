@@ -76,12 +76,14 @@ impl Case {
             .map(|every| load == 0 && id % every == every - 1);
         let symptom = self.symptom(sent, node).filter(|_| is_rare.unwrap_or(load == 0));
         let mut starts = self.faults.iter().map(|fault| fault.start);
-        let caught_at = starts.find(|at| symptom.is_none() && (sent..sent + self.service_time).contains(at));
-        let symptom = symptom.or_else(|| self.symptom(caught_at?, node));
+        let caught_at = starts.find(|at| match symptom {
+            None => (sent..sent + self.service_time).contains(at),
+            Some(symptom) => symptom == Symptom::HangUntilFault && sent < *at,
+        });
+        let symptom = caught_at.map_or(symptom, |at| self.symptom(at, node));
         let took = match symptom {
-            Some(Symptom::Hang) => TIMEOUT,
+            Some(Symptom::Hang) => TIMEOUT.max(caught_at.map_or(0, |at| at + 1 - sent)),
             Some(Symptom::Stuck) => self.end,
-            Some(Symptom::HangUntilFault) => self.faults[0].start + 1 - sent,
             Some(Symptom::Slow) => 1_500,
             Some(_) if let Some(at) = caught_at => at + 1 - sent,
             Some(_) => 2 + sent % 7,
