@@ -80,7 +80,7 @@ pub enum Reason {
     FaultUnconfirmed,
     /// The end of an outage was not observed, or not precisely enough.
     NoRecovery,
-    /// A fault ended requests that had long been waiting, so their own outcome is unknown.
+    /// A fault caught requests that had long been waiting, so their own outcome is unknown.
     Stalled,
     /// No failover was observed.
     NoFailover,

@@ -128,8 +128,8 @@ impl Analysis {
             visit(line);
         })?;
         analysis.torn = tail != Tail::Clean;
+        analysis.add_caught(&caught);
         analysis.rows.close_chunk();
-        analysis.stalls = analysis.stalls_among(&caught);
         analysis.users.finish(&analysis.classes.contract);
 
         analysis.samples = trial.series()?.0;
@@ -145,8 +145,9 @@ impl Analysis {
         Ok(analysis)
     }
 
-    /// Indexes `line`. A long request that a fault caught also goes to `caught`, unless it is a stream that had begun.
+    /// Indexes `line`. A long request that a fault caught goes to `caught` instead, unless it is a stream that had begun.
     fn add(&mut self, line: Line<'_>, caught: &mut Vec<Row>) {
+        let mut is_caught = false;
         let row = match line {
             Line::Request(record) => {
                 let class = self.classes.classify(record);
@@ -154,9 +155,7 @@ impl Analysis {
                 let at = hit_at.unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 let row = Row::from_request(record, class).move_to(at);
-                if hit_at.is_some() && record.done.time_to_first_event().is_none() {
-                    caught.push(row);
-                }
+                is_caught = hit_at.is_some() && record.done.time_to_first_event().is_none();
                 if let Some(extent) = self.extents.get_mut(usize::from(record.op.load)) {
                     extent.add(record, &row);
                 }
@@ -171,7 +170,11 @@ impl Analysis {
         let Some(row) = row else { return };
         self.last_arrival = self.last_arrival.max(row.arrival());
         self.longest_duration = self.longest_duration.max(row.waited().unwrap_or(0));
-        self.rows.push(row);
+        if is_caught {
+            caught.push(row);
+        } else {
+            self.rows.push(row);
+        }
     }
 
     /// States until when the load ran, so that rates are per second of that time. The history alone cannot show it: users who wait

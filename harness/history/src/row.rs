@@ -176,7 +176,7 @@ impl Row {
 
     /// Counts the request in the windows of the later time `at`, when a fault caught it. Its durations do not change.
     pub(crate) const fn move_to(mut self, at: u64) -> Self {
-        self.moved_by = at - self.window_time;
+        self.moved_by = at - self.due();
         self.window_time = at;
         self
     }
@@ -184,6 +184,11 @@ impl Row {
     /// When it was due.
     pub(crate) const fn due(&self) -> u64 {
         self.window_time - self.moved_by
+    }
+
+    /// When the client stopped waiting, or its due time if that is unknown.
+    pub(crate) fn ended_at(&self) -> u64 {
+        self.due().saturating_add(self.waited().unwrap_or(0))
     }
 
     /// When its successful response arrived.

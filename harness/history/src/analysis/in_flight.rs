@@ -3,8 +3,9 @@
 //! An impact window reaches back at most one second, so an older request is counted at the start of the fault instead of its due time.
 //! Extending the window would also excuse all other requests of that time.
 //!
-//! Such a request is *stalled* if it had already waited much longer than its endpoint's successes take. Nothing shows whether it would
-//! have succeeded without the fault, so it can neither fail a service nor be left out of a pass.
+//! Such a request is *stalled* if it had already waited twice as long as is ordinary for its endpoint. Nothing shows whether it would
+//! have succeeded without the fault, so it can neither fail a service nor be left out of a pass. But if it also outlasts the time
+//! that the faults excuse, it has failed by itself, and counts at its due time.
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,9 @@ use crate::window::{self, Window};
 
 /// The share of an endpoint's successes that show its ordinary wait. It leaves out the few slow ones of a cold start.
 const ORDINARY_SHARE: f64 = 0.99;
+
+/// A load, a step and a request line.
+type Endpoint = (u16, Option<u16>, u16);
 
 /// A request that was stalled when a fault caught it.
 #[derive(Clone, Copy, Debug)]
@@ -65,49 +69,64 @@ fn first_met(due: u64, faults: &[FaultRecord]) -> Option<u64> {
 }
 
 impl Analysis {
-    /// Those of the `caught` requests that had waited twice as long as is ordinary when they met their first fault. An endpoint
-    /// without a success outside the faults has no ordinary wait.
-    pub(super) fn stalls_among(&self, caught: &[Row]) -> Vec<Stall> {
+    /// Indexes the `caught` requests, after all others have shown what is ordinary.
+    pub(super) fn add_caught(&mut self, caught: &[Row]) {
         if caught.is_empty() {
-            return Vec::new();
+            return;
         }
-        let undisturbed_wait = |row: &Row| {
-            let end = row.due().saturating_add(row.waited().unwrap_or(0));
-            Window {
-                from: row.due(),
-                to: first_met(row.due(), &self.faults).map_or(end, |met| met.min(end)),
-            }
-        };
-        let endpoint = |row: &Row| {
-            let class = &self.classes.all[row.class as usize];
-            (class.load, class.step, class.request)
-        };
+        self.rows.close_chunk();
+        let ordinary = self.ordinary_waits(caught.iter().map(|row| self.endpoint(row)));
+        self.rows.reopen_chunk();
 
-        let mut latencies = BTreeMap::new();
         for row in caught {
-            latencies.entry(endpoint(row)).or_insert_with(histogram);
+            let wait = self.undisturbed_wait(row);
+            let is_stalled = wait.length() >= SECOND
+                && wait.length() / 2 > ordinary[&self.endpoint(row)]
+                && self.is_bad_request(row, BadWait::Failed);
+            let mut excuses = self.faults.iter().filter_map(FaultRecord::excused);
+            if is_stalled && !excuses.any(|excused| excused.contains(row.ended_at())) {
+                self.rows.push(row.move_to(row.due()));
+                continue;
+            }
+            self.rows.push(*row);
+            self.stalls.extend(is_stalled.then_some(Stall {
+                class: row.class,
+                wait,
+                counted_at: row.window_time,
+            }));
+        }
+    }
+
+    fn endpoint(&self, row: &Row) -> Endpoint {
+        let class = &self.classes.all[row.class as usize];
+        (class.load, class.step, class.request)
+    }
+
+    /// From when a request was due until it ended or met a fault.
+    fn undisturbed_wait(&self, row: &Row) -> Window {
+        let met = first_met(row.due(), &self.faults).unwrap_or(u64::MAX);
+        Window {
+            from: row.due(),
+            to: met.min(row.ended_at()),
+        }
+    }
+
+    /// The nanoseconds within which the `endpoints` succeed outside the faults; 0 for one that never does.
+    fn ordinary_waits(&self, endpoints: impl Iterator<Item = Endpoint>) -> BTreeMap<Endpoint, u64> {
+        let mut latencies = BTreeMap::new();
+        for endpoint in endpoints {
+            latencies.entry(endpoint).or_insert_with(histogram);
         }
         self.rows.scan(&[Window::ALWAYS], |row| {
-            if let Some((latency, of_endpoint)) = row.latency().zip(latencies.get_mut(&endpoint(row)))
-                && undisturbed_wait(row).length() == latency
+            if let Some((latency, of_endpoint)) = row.latency().zip(latencies.get_mut(&self.endpoint(row)))
+                && self.undisturbed_wait(row).length() == latency
             {
                 of_endpoint.saturating_record(latency);
             }
         });
-        let longest_ordinary: BTreeMap<_, u64> = (latencies.into_iter())
+        (latencies.into_iter())
             .map(|(endpoint, latencies)| (endpoint, latencies.value_at_quantile(ORDINARY_SHARE)))
-            .collect();
-
-        let stalls = caught.iter().filter_map(|row| {
-            let wait = undisturbed_wait(row);
-            let is_stalled = wait.length() >= SECOND && wait.length() / 2 > longest_ordinary[&endpoint(row)];
-            (is_stalled && self.is_bad_request(row, BadWait::Failed)).then_some(Stall {
-                class: row.class,
-                wait,
-                counted_at: row.window_time,
-            })
-        });
-        stalls.collect()
+            .collect()
     }
 
     /// The selected requests that were stalled within `spans`, but count outside them.

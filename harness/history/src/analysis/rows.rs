@@ -95,6 +95,14 @@ impl Rows {
         self.open_chunk.clear();
     }
 
+    /// Allows more rows after [`Self::close_chunk`]: only the last chunk may be short.
+    pub(super) fn reopen_chunk(&mut self) {
+        let is_short = |chunk: &mut Chunk| (1..ROWS_PER_CHUNK).contains(&chunk.rows.len());
+        if let Some(chunk) = self.chunks.pop_if(is_short) {
+            self.open_chunk = chunk.rows;
+        }
+    }
+
     fn write_open_chunk(&mut self) -> io::Result<()> {
         let file = match self.file.take() {
             Some(file) => file,
@@ -248,6 +256,10 @@ mod tests {
             let mut rows = Rows::new(directory.path());
             for n in 0..1_000 {
                 rows.push(row(n / 250 * 250 + n * 7 % 250));
+                if n % 350 == 63 {
+                    rows.close_chunk();
+                    rows.reopen_chunk();
+                }
                 if fills_up && n == 500 {
                     rows.move_to_memory();
                 }

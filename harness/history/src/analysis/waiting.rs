@@ -99,7 +99,7 @@ impl Analysis {
             // The wait of a request that a fault caught begins with that fault.
             let wait = Window {
                 from: row.window_time,
-                to: row.due().saturating_add(row.waited().unwrap_or(0)),
+                to: row.ended_at(),
             };
             let Some(span) = spans.get(spans.partition_point(|span| span.to <= wait.from)) else {
                 return;

@@ -152,7 +152,7 @@ pub(super) fn judge(
         samples: reader.series()?.0,
         attachment: Attachment::default(),
         faults: result.faults,
-        correctness: Some(report_correctness(&check)),
+        correctness: Some(report_correctness(&check, &claims)),
         incidents: Vec::new(),
         workload: analysis.workload().cloned(),
         generator: generator.facts,

@@ -3,8 +3,10 @@
 
 use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Limit, Metric, Sample};
-use tally_history::{Analysis, Environment, Validity};
-use tally_reports::{Correctness, ExpectationLine, ExpectedLatency, Memory, Violation};
+use tally_history::{Analysis, CheckResult, Doubt, Environment, Validity};
+use tally_reports::{
+    Claim, ClaimState, ClaimSubject, Correctness, ExpectationLine, ExpectedLatency, Memory, Violation,
+};
 use tally_trial::Memory as Sizes;
 
 /// The count of every kind of violation; zeros are shown too, so that nothing is left open.
@@ -135,8 +137,26 @@ pub fn violations(check: &CheckReport) -> Vec<Violation> {
     violations
 }
 
+/// The checkers' results, in which a violation is *cannot tell* if the `claims` have excused it.
+fn judged_checkers(check: &CheckReport, claims: &[Claim]) -> Vec<CheckResult> {
+    let mut results = check.checkers.clone();
+    // The one claim for all violations is the only one of the checkers without a name.
+    let of_violations =
+        (claims.iter()).find(|claim| claim.subject == ClaimSubject::Checker && claim.name.is_empty());
+    if let Some(excused) = of_violations.filter(|claim| matches!(claim.state, ClaimState::Unknown(_))) {
+        for result in results
+            .iter_mut()
+            .filter(|result| result.validity == Validity::Violated)
+        {
+            result.validity = Validity::CannotTell;
+            result.doubt = Some(Doubt::new(&excused.text, &excused.remedy));
+        }
+    }
+    results
+}
+
 /// The checkers' findings as a report shows them.
-pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
+pub(super) fn report_correctness(check: &CheckReport, claims: &[Claim]) -> Correctness {
     let mut violations = violations(check);
     let mut examples: Vec<String> = violations.iter().map(ToString::to_string).collect();
     violations.retain(|violation| !violation.evidence.is_empty());
@@ -175,7 +195,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         gaps: check.gaps.describe(),
         examples,
         late: check.late.count,
-        checkers: check.checkers.clone(),
+        checkers: judged_checkers(check, claims),
         violations,
     }
 }

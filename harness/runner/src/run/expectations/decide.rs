@@ -189,7 +189,7 @@ impl Case<'_> {
         let window = &self.trial.selected_in_spans(self.expectation, vec![tail]);
         if window.counts.offered == 0 {
             let shown = format!(
-                "the service did not recover from `{}`, which outlasted the load",
+                "the outage after `{}` outlasted the load and its deadline",
                 fault.name
             );
             return Some(self.unknown(Reason::NoRecovery, shown));
@@ -255,7 +255,7 @@ impl Case<'_> {
         };
         (had_they_failed.holds(&[]) != Some(true)).then(|| {
             let shown = format!(
-                "cannot tell: {} request(s) had waited for up to {} when a fault ended them, and may have failed without it",
+                "cannot tell: {} request(s) had waited for up to {} when a fault began, and may have failed without it",
                 waits.len(),
                 Unit::Time.format_value(longest as f64 / 1e9)
             );

@@ -428,6 +428,9 @@ fn a_busy_machine_explains_only_timeouts_for_which_it_was_busy_long_enough() {
             };
             let judged = case.judge();
             assert_eq!(judged.exit(), exit, "{case:?}");
+            let mut shown = judged.report.correctness.iter().flat_map(|found| &found.checkers);
+            let shows_violation = shown.any(|result| result.validity == tally_history::Validity::Violated);
+            assert!(exit == Exit::Fail || !shows_violation, "{case:?}");
             assert_eq!(checked_again(judged), exit, "{case:?}");
         }
     }

@@ -127,9 +127,9 @@ fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught
 }
 
 /// Each seed gives a service that stops answering some seconds before its fault, which then ends the waits. It might have answered in
-/// time, so the only true verdict is *cannot tell*. Its twin answers until the fault.
+/// time, so the only true verdict is *cannot tell*. One twin answers until the fault, and one lets them wait beyond its deadline.
 #[test]
-fn generated_hangs_that_a_fault_ends_neither_pass_nor_fail() {
+fn generated_hangs_before_a_fault_do_not_pass_and_fail_only_if_they_outlast_it() {
     let mut wrong = Vec::new();
     for seed in seeds(0..40) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
@@ -161,7 +161,14 @@ fn generated_hangs_that_a_fault_ends_neither_pass_nor_fail() {
         if random.random_bool(0.3) {
             (hanging.harmless_faults).push((start - 400..start - 300, "pause"));
         }
-        for (case, exit) in [(correct, Exit::Pass), (hanging, Exit::Inconclusive)] {
+        let mut stuck = correct.clone();
+        (stuck.troubles).push(Trouble::total(from.max(WARMUP + 500)..start, Symptom::Stuck));
+        let twins = [
+            (correct, Exit::Pass),
+            (hanging, Exit::Inconclusive),
+            (stuck, Exit::Fail),
+        ];
+        for (case, exit) in twins {
             let judged = case.judge();
             if judged.exit() != exit {
                 println!(
