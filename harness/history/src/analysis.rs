@@ -145,7 +145,7 @@ impl Analysis {
         Ok(analysis)
     }
 
-    /// Indexes `line`. A long request that a fault caught goes to `caught` instead, unless it is a stream that had begun.
+    /// Indexes `line`. A long request that a fault caught goes to `caught` instead.
     fn add(&mut self, line: Line<'_>, caught: &mut Vec<Row>) {
         let mut is_caught = false;
         let row = match line {
@@ -155,7 +155,7 @@ impl Analysis {
                 let at = hit_at.unwrap_or(record.op.intended);
                 self.users.add(record, class, at);
                 let row = Row::from_request(record, class).move_to(at);
-                is_caught = hit_at.is_some() && record.done.time_to_first_event().is_none();
+                is_caught = hit_at.is_some();
                 if let Some(extent) = self.extents.get_mut(usize::from(record.op.load)) {
                     extent.add(record, &row);
                 }

@@ -4,8 +4,8 @@
 
 use tally_history::{
     Analysis, Cause, Completion, Contract, Effect, Ending, FaultRecord, Function, Iteration, LoadContract,
-    Metric, Op, Outcome, RequestRecord, RoleObservation, Selection, Timing, TrialReader, TrialWriter,
-    UsageSample, Victim, Window,
+    Metric, Op, Outcome, RequestRecord, RoleObservation, STREAM_SAMPLES, Selection, Timing, TrialReader,
+    TrialWriter, UsageSample, Victim, Window,
 };
 
 const MS: u64 = 1_000_000;
@@ -283,6 +283,71 @@ fn the_rates_of_a_load_are_those_of_its_server_alone_and_beside_another() {
 }
 
 #[test]
+fn a_stream_that_a_fault_cuts_was_stalled_only_if_others_end_much_sooner() {
+    // The milliseconds that an earlier stream took, and whether the one that is cut after 4 s had begun.
+    let cases = [
+        (Some(100), true, true),
+        (Some(2_500), true, false),
+        (None, true, false),
+        (None, false, true),
+    ];
+    for (ordinary, has_begun, is_stalled) in cases {
+        let directory = tempfile::tempdir().unwrap();
+        let mut writer = TrialWriter::create(directory.path()).unwrap();
+        let mut record = |n, due, done| {
+            let op = Op::new(n, 0, "GET /events", due);
+            writer.request(RequestRecord { op, done }).unwrap();
+        };
+        if let Some(took) = ordinary {
+            let timing = Timing {
+                sent: Some(0),
+                done: Some(took * MS),
+                ..Timing::default()
+            };
+            record(0, 0, Completion::new(Outcome::Ok, Some(200.into()), timing));
+        }
+        let timing = Timing {
+            sent: Some(3_000 * MS),
+            first_byte: has_begun.then_some(3_001 * MS),
+            gave_up: Some(7_001 * MS),
+            done: None,
+        };
+        let mut cut = Completion::new(Outcome::Unknown, None, timing);
+        cut.cause = Some(Cause::Reset);
+        let [(events, _), (first_event, _), _] = STREAM_SAMPLES;
+        if has_begun {
+            cut.samples = vec![(events.into(), 1.into()), (first_event.into(), MS.into())];
+        }
+        record(1, 3_000 * MS, cut);
+        writer.fault(&crash(7_000)).unwrap();
+        writer.finish().unwrap();
+
+        let analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
+        let before = Window {
+            from: 0,
+            to: 7_000 * MS,
+        };
+        let stalled = analysis.stalled_waits(&Selection::default(), &[before]);
+        assert_eq!(stalled.len(), usize::from(is_stalled), "{ordinary:?} {has_begun}");
+    }
+}
+
+/// A kill at the millisecond `at`, which lasts for half a second.
+fn crash(at: u64) -> FaultRecord {
+    let effect = |at| {
+        Some(Effect {
+            at: at * MS,
+            evidence: String::new(),
+        })
+    };
+    FaultRecord {
+        effective: effect(at),
+        healed: effect(at + 500),
+        ..FaultRecord::planned("crash", "kill", "service", at * MS, 500 * MS)
+    }
+}
+
+#[test]
 fn a_request_of_the_warm_up_that_a_fault_hit_counts_only_for_the_fault() {
     let directory = tempfile::tempdir().unwrap();
     let mut writer = TrialWriter::create(directory.path()).unwrap();
@@ -302,20 +367,7 @@ fn a_request_of_the_warm_up_that_a_fault_hit_counts_only_for_the_fault() {
             })
             .unwrap();
     }
-    let effect = |at| {
-        Some(Effect {
-            at: at * MS,
-            evidence: String::new(),
-        })
-    };
-    let planned = FaultRecord::planned("crash", "kill", "service", 3_000 * MS, 500 * MS);
-    writer
-        .fault(&FaultRecord {
-            effective: effect(3_000),
-            healed: effect(3_500),
-            ..planned
-        })
-        .unwrap();
+    writer.fault(&crash(3_000)).unwrap();
     writer.finish().unwrap();
     let mut analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
     analysis.set_measure_start(2_000 * MS);

@@ -80,9 +80,15 @@ impl Analysis {
 
         for row in caught {
             let wait = self.undisturbed_wait(row);
-            let is_stalled = wait.length() >= SECOND
-                && wait.length() / 2 > ordinary[&self.endpoint(row)]
-                && self.is_bad_request(row, BadWait::Failed);
+            let is_overdue = match ordinary.get(&self.endpoint(row)) {
+                Some(ordinary) => wait.length() / 2 > *ordinary,
+                // A stream or a download may outlast every quiet period, but it begins.
+                None => row
+                    .first_byte()
+                    .is_none_or(|first_byte| first_byte >= wait.length()),
+            };
+            let is_stalled =
+                is_overdue && wait.length() >= SECOND && self.is_bad_request(row, BadWait::Failed);
             let mut excuses = self.faults.iter().filter_map(FaultRecord::excused);
             if is_stalled && !excuses.any(|excused| excused.contains(row.ended_at())) {
                 self.rows.push(row.move_to(row.due()));
@@ -111,7 +117,7 @@ impl Analysis {
         }
     }
 
-    /// The nanoseconds within which the `endpoints` succeed outside the faults; 0 for one that never does.
+    /// The nanoseconds within which the `endpoints` succeed outside the faults, for those that ever do.
     fn ordinary_waits(&self, endpoints: impl Iterator<Item = Endpoint>) -> BTreeMap<Endpoint, u64> {
         let mut latencies = BTreeMap::new();
         for endpoint in endpoints {
@@ -125,6 +131,7 @@ impl Analysis {
             }
         });
         (latencies.into_iter())
+            .filter(|(_, latencies)| !latencies.is_empty())
             .map(|(endpoint, latencies)| (endpoint, latencies.value_at_quantile(ORDINARY_SHARE)))
             .collect()
     }
