@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use super::flow::{UNHURRIED, says};
-use super::mock_server::MockServer;
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox};
 use super::rehearsal::is_rehearsed;
 use super::scenarios::{parts, reply, run};
@@ -149,6 +149,31 @@ fn a_standard_error_is_no_success_unless_a_check_expects_it() {
         (r#"{"data": null, "\u0065rrors": [{"message": "away"}]}"#, call, 1),
     ] {
         let done = run(&Sandbox::new(), &store(body, |_, _| true), load, UNHURRIED).expect_of_run(code);
+        if code == 1 {
+            says(&done, "BODY_ERROR");
+        }
+    }
+}
+
+#[test]
+fn a_standard_error_in_a_stream_is_no_success_either() {
+    let call = "iterations = 6\nrequest = 'POST /mcp'\nbody = '{}'\nstream.events = 1";
+    let expected = format!("{call}\ncheck = \"json('$[-1].data.error.code') == -32603\"");
+    let result = r#"{"jsonrpc": "2.0", "id": 1, "result": {"isError": false}}"#;
+    for (data, load, own_error, code) in [
+        (JSON_RPC, call, None, 1),
+        (JSON_RPC, call, Some("json('$.error')"), 1),
+        (JSON_RPC, call, Some("json('$[-1].data.error.code') == 7"), 0),
+        (JSON_RPC, expected.as_str(), None, 0),
+        (result, call, None, 0),
+    ] {
+        let server = MockServer::on("127.0.0.1:0", move |_| {
+            let event = format!("event: message\ndata: {data}\n\n");
+            response("200 OK", "Content-Type: text/event-stream\r\n", event.as_bytes())
+        });
+        let setting = own_error.map(|condition| format!("--set=target.error={condition}"));
+        let flags = [UNHURRIED, setting.as_deref().as_slice()].concat();
+        let done = run(&Sandbox::new(), &server, load, &flags).expect_of_run(code);
         if code == 1 {
             says(&done, "BODY_ERROR");
         }

@@ -303,7 +303,7 @@ impl<'a> ResponseView<'a> {
         self.with_embedded_json.get_or_init(build).as_deref()
     }
 
-    fn is_event_stream(&self) -> bool {
+    pub(crate) fn is_event_stream(&self) -> bool {
         self.header("content-type")
             .is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"))
     }

@@ -1,48 +1,76 @@
-//! The errors that GraphQL (specification, section 7.1) and JSON-RPC 2.0 (section 5.1) report in a body.
+//! The errors that GraphQL (specification, section 7.1), JSON-RPC 2.0 (section 5.1) and MCP's tools report in a body.
+//!
+//! A body may hold several responses, as a batch or as server-sent events. Over a WebSocket or a shared stream, GraphQL also puts each
+//! in the `payload` of a message.
 
 use crate::error::Undecodable;
 use crate::json::{Json, Kind};
 use crate::response::{ResponseView, Unreadable};
 
 impl ResponseView<'_> {
-    /// The field in which the body, or one response of a batch, has a standard error.
+    /// The JSONPath at which the body has a standard error.
     ///
     /// # Errors
     /// If the body may have one, but cannot be read.
-    pub fn standard_error(&self) -> Result<Option<&'static str>, Undecodable> {
+    pub fn standard_error(&self) -> Result<Option<String>, Undecodable> {
         let undecodable = |why| match why {
             Unreadable::NotJson => Undecodable("the body names an error, but is not JSON".to_owned()),
             Unreadable::Undecided(why) => Undecodable(why),
         };
-        // The search matches `"error"` and `"errors"`, and saves parsing most bodies. JSON may also escape their letters.
+        // The search matches `error`, `errors` and `isError`, and saves parsing most bodies. JSON may also escape their letters.
         let text = self.text_to_search("").map_err(undecodable)?;
         let has_escaped_letter =
             || text.contains('\\') && (text.contains("\\u006") || text.contains("\\u007"));
-        if !text.contains("\"error") && !has_escaped_letter() {
+        if !text.contains("\"error") && !text.contains("\"isError") && !has_escaped_letter() {
             return Ok(None);
         }
         let body = self.raw_json().map_err(undecodable)?;
-        Ok(match body.kind() {
-            Kind::Array => body.elements().into_iter().find_map(error_field),
-            _ => error_field(body),
+        if body.kind() != Kind::Array {
+            return Ok(error_field(body).map(|field| format!("$.{field}")));
+        }
+        let in_event = |event: Json<'_>| Some(format!("$[*].data.{}", error_field(event.member("data")?)?));
+        let in_batch = |response: Json<'_>| Some(format!("$[*].{}", error_field(response)?));
+        let mut elements = body.elements().into_iter();
+        Ok(if self.is_event_stream() {
+            elements.find_map(in_event)
+        } else {
+            elements.find_map(in_batch)
         })
     }
 }
 
-fn error_field(response: Json<'_>) -> Option<&'static str> {
-    let members = response.members();
-    let is_text = |value: Option<Json<'_>>| matches!(value.map(Json::kind), Some(Kind::String(_)));
-    let is_graphql = (members.keys()).all(|key| matches!(&**key, "data" | "errors" | "extensions"));
-    let first_message = || members.get("errors")?.first_element()?.member("message");
-
-    if is_graphql && is_text(first_message()) {
-        Some("errors")
-    } else {
-        let has_error = members
-            .get("error")
-            .is_some_and(|error| error.kind() == Kind::Object);
-        (has_error && is_text(members.get("jsonrpc").copied())).then_some("error")
+/// Where a message has a standard error.
+fn error_field(message: Json<'_>) -> Option<&'static str> {
+    let members = message.members();
+    let kind_of = |name: &str| members.get(name).map(|value| value.kind());
+    if matches!(kind_of("jsonrpc"), Some(Kind::String(_))) {
+        let is_error_of_tool = || members.get("result")?.member("isError").map(Json::kind);
+        return if kind_of("error") == Some(Kind::Object) {
+            Some("error")
+        } else {
+            (is_error_of_tool() == Some(Kind::Bool(true))).then_some("result.isError")
+        };
     }
+
+    let is_envelope = (members.keys()).all(|key| matches!(&**key, "id" | "type" | "payload"));
+    match members.get("payload").filter(|_| is_envelope) {
+        Some(payload) if kind_of("type") == Some(Kind::String("error".into())) => {
+            is_error_list(*payload).then_some("payload[0].message")
+        }
+        Some(payload) => has_graphql_errors(*payload).then_some("payload.errors"),
+        None => has_graphql_errors(message).then_some("errors"),
+    }
+}
+
+fn has_graphql_errors(response: Json<'_>) -> bool {
+    let members = response.members();
+    (members.keys()).all(|key| matches!(&**key, "data" | "errors" | "extensions"))
+        && members.get("errors").copied().is_some_and(is_error_list)
+}
+
+fn is_error_list(errors: Json<'_>) -> bool {
+    let first_message = errors.first_element().and_then(|error| error.member("message"));
+    matches!(first_message.map(Json::kind), Some(Kind::String(_)))
 }
 
 #[cfg(test)]
@@ -50,8 +78,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::{Check, CheckOutcome, Scope, Values};
 
-    fn standard_error(body: &[u8]) -> Result<Option<&'static str>, Undecodable> {
+    fn standard_error(body: &[u8]) -> Result<Option<String>, Undecodable> {
         ResponseView::new(200, &|_| None, body, Duration::ZERO).standard_error()
     }
 
@@ -62,21 +91,74 @@ mod tests {
             for (body, field) in [
                 (
                     r#"{"data": X, "errors": [{"message": "\ud83d"}]}"#,
-                    Some("errors"),
+                    Some("$.errors"),
                 ),
-                (r#"{"jsonrpc": "2.0", "error": {"data": X}}"#, Some("error")),
+                (r#"{"jsonrpc": "2.0", "error": {"data": X}}"#, Some("$.error")),
                 (
                     r#"[{"jsonrpc": "2.0", "result": X}, {"jsonrpc": "2.0", "error": {}}]"#,
-                    Some("error"),
+                    Some("$[*].error"),
                 ),
                 (r#"{"data": {"errors": X}}"#, None),
                 (r#"{"jsonrpc": "2.0", "result": X, "error": null}"#, None),
             ] {
                 assert_eq!(
                     standard_error(body.replace('X', value).as_bytes()),
-                    Ok(field),
+                    Ok(field.map(str::to_owned)),
                     "{body} {value}"
                 );
+            }
+        }
+    }
+
+    /// A message has the same error alone, in a batch and as an event, and a check finds it at the path that is named.
+    #[test]
+    fn an_error_counts_however_it_is_delivered() {
+        let errors = r#"[{"message": "away"}]"#;
+        for (message, is_error) in [
+            (r#"{"jsonrpc": "2.0", "id": 1, "error": {"code": -32603}}"#, true),
+            (
+                r#"{"jsonrpc": "2.0", "id": 1, "result": {"isError": true}}"#,
+                true,
+            ),
+            (
+                r#"{"jsonrpc": "2.0", "id": 1, "result": {"isError": false}}"#,
+                false,
+            ),
+            (
+                r#"{"jsonrpc": "2.0", "method": "log", "params": {"level": "error"}}"#,
+                false,
+            ),
+            (r#"{"errors": X}"#, true),
+            (
+                r#"{"id": "1", "type": "next", "payload": {"data": null, "errors": X}}"#,
+                true,
+            ),
+            (r#"{"id": "1", "type": "error", "payload": X}"#, true),
+            (
+                r#"{"id": "1", "type": "next", "payload": {"data": {"errors": X}}}"#,
+                false,
+            ),
+            (r#"{"id": "1", "queue": "mail", "payload": {"errors": X}}"#, false),
+            (r#"{"data": {"errors": X}}"#, false),
+        ] {
+            let message = message.replace('X', errors);
+            for (kind, body) in [
+                ("application/json", message.clone()),
+                ("application/json", format!("[{{}}, {message}]")),
+                (
+                    "text/event-stream",
+                    format!("data: ping\n\ndata: {message}\n\ndata: {{}}\n\n"),
+                ),
+            ] {
+                let headers = |name: &str| (name == "content-type").then_some(kind);
+                let view = ResponseView::new(200, &headers, body.as_bytes(), Duration::ZERO);
+                let path = view.standard_error().unwrap();
+                assert_eq!(path.is_some(), is_error, "{body}");
+                if let Some(path) = path {
+                    let check = Check::parse(&format!("json('{path}')")).unwrap();
+                    let check = check.bind(&Scope::default()).unwrap();
+                    assert_eq!(check.judge(&view, &Values::NONE), CheckOutcome::Passed, "{path}");
+                }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Errors that a service reports in the body of a response whose status is a success.
 //!
 //! The user describes such errors with the condition `error` in `[target]`. A response for which that condition passes
-//! is an error. Without the condition, the standard errors of GraphQL and JSON-RPC count. `denied` in a load
+//! is an error. Without the condition, the standard errors of GraphQL, JSON-RPC and MCP count. `denied` in a load
 //! describes a denial in the same way, and comes first.
 
 use std::time::Duration;
@@ -66,9 +66,9 @@ impl PreparedRequest {
         if self.call == Call::No {
             return self.try_status(response);
         }
-        match self.standard_error_field(response).transpose() {
+        match self.standard_error_path(response).transpose() {
             Some(error)
-                if !checks.iter().any(|(_, check)| check.text().contains("$.error"))
+                if !checks.iter().any(|(_, check)| is_about_errors(check))
                     && !self.is_declared_denial(response) =>
             {
                 error.map(|_| BODY_ERROR)
@@ -131,27 +131,42 @@ impl PreparedRequest {
     /// Fails if a successful response has the form of an error, and the target has no `error` that says what it means. It could
     /// be a failure or "not found", so no checker may take it as data.
     pub(crate) fn require_data(&self, response: &Response) -> Result<(), String> {
-        match self.standard_error_field(response)? {
-            Some(field) => Err(format!(
-                "the body reports an error; say which ones are failures with `error = \"json('$.{field}')\"` in `[target]`"
+        match self.standard_error_path(response)? {
+            Some(path) => Err(format!(
+                "the body reports an error; say which ones are failures with `error = \"json('{path}')\"` in `[target]`"
             )),
             None => Ok(()),
         }
     }
 
-    /// The field in which a successful response has a standard error; none if the target has an `error` of its own.
-    fn standard_error_field(&self, response: &Response) -> Result<Option<&'static str>, String> {
-        if self.error_condition.is_some()
+    /// Where a successful response has a standard error, unless the target's own `error` decides about that.
+    fn standard_error_path(&self, response: &Response) -> Result<Option<String>, String> {
+        let own = self.error_condition.as_deref();
+        if own.is_some_and(may_read_list)
             || !matches!(self.protocol.status(response), Status::Http(SWITCHED | 200..300))
         {
             return Ok(None);
         }
-        match self
-            .decode(response, Duration::ZERO, |view| view.standard_error())
-            .flatten()
-        {
-            Err(why) if self.call == Call::Yes => Err(format!("the call may have failed: {why}")),
-            found => Ok(found.ok().flatten()),
+        let found = self.decode(response, Duration::ZERO, |view| view.standard_error());
+        match found.flatten() {
+            Err(why) if self.call == Call::Yes && own.is_none() => {
+                Err(format!("the call may have failed: {why}"))
+            }
+            // A condition that names only members, as `$.error` does, sees nothing in a batch or a stream.
+            found => Ok((found.ok().flatten()).filter(|path| own.is_none() || path.starts_with("$["))),
         }
     }
+}
+
+/// Whether a condition can tell anything about the elements of a list.
+fn may_read_list(condition: &BoundCheck) -> bool {
+    ["$[", "$..", "$.*", "body", "regex("]
+        .iter()
+        .any(|sign| condition.text().contains(sign))
+}
+
+/// Whether a check reads the field of a standard error.
+fn is_about_errors(check: &BoundCheck) -> bool {
+    let fields = ["$.error", "].data.error", ".payload.errors", ".isError"];
+    fields.iter().any(|field| check.text().contains(field))
 }
