@@ -82,7 +82,7 @@ pub(super) fn check(
                     diagnostics,
                 )
                 .label("not the value that was written")
-                .help("give the load `set.key = \"{{ uuid }}\"`, and write `{{ key }}` in both requests");
+                .help("give the load `set.key = \"{{ uuid }}\"`, and write `{{ key }}` in both requests; for a request id, use `{{ id }}`");
         }
     }
 

@@ -238,6 +238,9 @@ impl Reader<'_> {
         let mut writes = std::mem::take(&mut first.writes);
         writes.remove_all(found);
         writes.remove_all(&pass.undecided_writes.borrow());
+        if self.are_replies_crossed(pass, &writes)? {
+            return Ok(Writes::default());
+        }
 
         if first.has_held && writes.count() > 0 && first.encore.is_none() {
             first.has_lapsed = self.has_lapsed(pass, found)?;

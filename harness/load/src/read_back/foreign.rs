@@ -3,12 +3,17 @@
 //! A write that is missed and then found is taken to be late. But a delay shows an earlier state of the same item, and never
 //! a mark of another: that is a cache with the wrong key, or replies that are mixed up. Only where ids are reused can a lagging
 //! replica do the same, so this is a doubt, and no violation.
+//!
+//! The reads of one user overlap, which the load's requests may never do. So a write that keeps getting another's item is read alone
+//! before it counts as lost.
 
 use std::collections::BTreeMap;
 
 use tally_clients::Exchange;
-use tally_history::Doubt;
+use tally_history::{Doubt, Found};
+use tally_trial::TrialError;
 
+use super::evidence::Evidence;
 use super::{Pass, Reader, Subject, Writes};
 use crate::outcome::decoded;
 
@@ -53,32 +58,51 @@ impl Strangers {
 }
 
 impl Reader<'_> {
-    /// Notes a doubt if one of the replies that missed a write has the mark of another, and the write was `found` after all.
+    /// Notes a doubt if a write that got another's item was `found` after all.
     pub(super) fn doubt_foreign_items(&self, pass: &Pass<'_>, found: &Writes) {
-        let Strangers(mut replies) = pass.strangers.take();
-        replies.retain(|_, write| found.newest_first().any(|other| other == *write));
+        self.note_doubt(self.mix_up_among(pass, found).map(|(_, doubt)| doubt));
+    }
+
+    /// Whether a `missed` write that got another's item is found when nothing else is read. Notes a doubt if so.
+    pub(super) fn are_replies_crossed(&self, pass: &Pass<'_>, missed: &Writes) -> Result<bool, TrialError> {
+        let Some((write, doubt)) = self.mix_up_among(pass, missed) else {
+            return Ok(false);
+        };
+        let is_found_alone = self.read_once_until(pass, &[write], |write, exchange| {
+            let subject = self.subject(pass.check, write);
+            Evidence::new(&subject, exchange, None).judge().found == Found::Kept
+        })?;
+        self.note_doubt(is_found_alone.then_some(doubt));
+        Ok(is_found_alone)
+    }
+
+    /// One of `writes` that was missed in a reply with the mark of another.
+    fn mix_up_among(&self, pass: &Pass<'_>, writes: &Writes) -> Option<(u32, Doubt)> {
+        let strangers = pass.strangers.borrow();
+        let is_among = |write: &u32| writes.newest_first().any(|other| other == *write);
+        let replies = Vec::from_iter(strangers.0.iter().filter(|(_, write)| is_among(write)));
         if replies.is_empty() {
-            return;
+            return None;
         }
         let others = self
             .recorder
             .newest_writes(|write| write.position.load == pass.load);
-        let mixed_up = others.take(MAX_COMPARED_WRITES).find_map(|other| {
+        others.take(MAX_COMPARED_WRITES).find_map(|other| {
             let other = self.subject(pass.check, other);
             let marks = other.marks();
             let (_, write) = replies
                 .iter()
                 .find(|(text, _)| marks.iter().any(|mark| text.contains(mark)))?;
-            Some((self.recorder.acked(*write).position.n, other.write.position.n))
-        });
-        self.note_doubt(mixed_up.map(|(sought, shown)| {
-            Doubt::new(
+            let (sought, shown) = (self.recorder.acked(**write).position.n, other.write.position.n);
+            let doubt = Doubt::new(
                 format!(
                     "the check `{}` read the item of request {sought}, and got that of request {shown}, which no delay explains",
                     pass.check.name
                 ),
-                "look for a cache or a pool that mixes replies up; if the service reuses ids, read from its primary",
-            )
-        }));
+                "look for a cache or a pool that mixes replies up; if the read has a request id, make it `{{ id }}`, because reads overlap; \
+                 if the service reuses ids, read from its primary",
+            );
+            Some((**write, doubt))
+        })
     }
 }

@@ -61,6 +61,8 @@ enum Subject {
     HasEmptyReplica(u32),
     /// One read in so many returns the value of another item.
     MixesUp(u32),
+    /// It keeps every write, but reads that overlap get the reply to a later one.
+    CrossesReplies,
     /// Correct; writes become visible at the next refresh of an index, which comes after 1 s and then every 12 s.
     Refreshes,
 }
@@ -260,6 +262,10 @@ impl Store {
             (200, format!(r#"{{"id": {id}}}"#))
         } else {
             match (self.value(key, node), self.form) {
+                (Some(value), _) if self.subject == Subject::CrossesReplies => {
+                    let path = text.split(' ').nth(1).unwrap();
+                    (200, format!(r#"{{"value": {value}, "path": "{path}"}}"#))
+                }
                 (Some(value), _) => (200, format!(r#"{{"value": {value}, "copies": {copies}}}"#)),
                 (None, Form::RedisStatus) => (200, "null".to_owned()),
                 (None, Form::Sql) => (200, r#"{"rows":[],"value":null,"count":0}"#.to_owned()),
@@ -290,7 +296,9 @@ impl Transport for Store {
         on_response: &mut dyn FnMut(&Exchange),
         stop: &dyn Fn() -> bool,
     ) -> Result<(), TrialError> {
-        super::serve_in_turn((count, write), on_response, stop, |n, bytes| {
+        let offset = 2 * usize::from(self.subject == Subject::CrossesReplies);
+        let write = |index: usize, bytes: &mut Vec<u8>| write((index + offset).min(count - 1), bytes);
+        super::serve_in_turn((count, &write), on_response, stop, |n, bytes| {
             self.serve(n, bytes, pace.node)
         });
         Ok(())
@@ -422,6 +430,23 @@ fn reads_that_sometimes_miss_are_not_taken_for_lateness() {
                 );
                 assert_ne!(exit, Exit::Pass, "{subject:?} {form:?} {seed}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_write_that_is_found_when_it_is_read_alone_is_not_lost() {
+    let subject = Subject::CrossesReplies;
+    for form in [Form::Value, Form::AnyNode, Form::AllNodes, Form::Scenario] {
+        for (seed, within) in [(1, ""), (2, "within = '0s'\n"), (3, "within = '1s'\n")] {
+            let text = (form.text(subject, 100, 1_000, seed))
+                .replace("when = 'after'\n", &format!("when = 'after'\n{within}"));
+            let exit = verdict(
+                tally_faults::format(),
+                &text,
+                &Store::new(form, subject, 1_000, seed),
+            );
+            assert_eq!(exit, Exit::Inconclusive, "{form:?} {within}");
         }
     }
 }
