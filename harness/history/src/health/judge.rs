@@ -135,6 +135,13 @@ impl Timeline {
             }
         };
         let lasted = self.judge(&mut row, group, courses, clock, log);
+        let load_end = TrialTime(self.promises.measure.to);
+        if row.lapse.is_none()
+            && let Some(last_failure) = group.last_excess_in_overtime(courses.last()?, load_end)
+        {
+            (row.lapse, row.last_failure, row.recovered) = (Some(Lapse::Suspected), last_failure, None);
+            (row.failed, row.served) = group.failed_and_served(began..=last_failure);
+        }
         let may_be_routine = group.standard.has_routine_errors
             && courses
                 .iter()

@@ -87,7 +87,9 @@ impl JudgedGroup<'_> {
 
         // Errors that are too few to show an outage yet may be the first of many.
         let observed_until = load.last_sent();
-        if observed_until.min(load_end) < course.doubted_until() && self.is_over_budget_after(bad.last_sent) {
+        let may_go_on =
+            observed_until.min(load_end) < course.doubted_until() && self.is_over_budget_after(bad.last_sent);
+        if may_go_on || self.last_excess_in_overtime(course, load_end).is_some() {
             return true;
         }
 
@@ -131,6 +133,17 @@ impl JudgedGroup<'_> {
         let (failed, served) = self.failed_and_served(deadline..);
         let mut later = self.slots.iter().filter(|slot| slot.first_sent >= deadline);
         failed + served < PROOF_REQUESTS && later.any(|slot| slot.has_service_failure)
+    }
+
+    /// When its last failure was sent, if more requests of the overtime failed beyond the deadline than its budget allows. No
+    /// expectation counts them, so they prevent a pass even if they are too few to prove an outage.
+    pub(super) fn last_excess_in_overtime(&self, course: &Course, load_end: TrialTime) -> Option<TrialTime> {
+        let deadline = course.doubted_until();
+        let is_excessive = course.period.until == TrialTime::NEVER
+            && self.is_over_budget_after(deadline)
+            && self.is_over_budget_after(deadline.max(load_end));
+        let failures = self.slots.iter().filter(|slot| is_excessive && slot.failed > 0);
+        failures.map(|slot| slot.last_failed).max()
     }
 
     fn is_over_budget_after(&self, sent: TrialTime) -> bool {

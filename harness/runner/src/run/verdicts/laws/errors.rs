@@ -183,6 +183,35 @@ fn generated_hangs_before_a_fault_do_not_pass_and_fail_only_if_they_outlast_it()
     assert!(wrong.is_empty(), "seeds with another verdict: {wrong:?}");
 }
 
+/// Each seed gives a service that lets a few requests hang after its fault, also in the overtime, which a long timeout delays beyond
+/// the deadline. Its twin stops doing so with the load.
+#[test]
+fn generated_failures_of_the_overtime_beyond_the_deadline_prevent_a_pass() {
+    let mut score = Score::default();
+    for seed in seeds(0..12) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let end = random.random_range(220..300) * 50;
+        let hang = |at: u64| Trouble::total(at..at + 50, Symptom::Stuck);
+        let mut troubles = vec![Trouble::total(6_000..7_000, Symptom::Status(503))];
+        troubles.extend([50, 1_550, 3_050].map(|before_end| hang(end - before_end)));
+        let late = (0..random.random_range(2..=4)).map(|number| hang(2 * end + 250 * number));
+        let late: Vec<Trouble> = late.collect();
+
+        for is_broken in [false, true] {
+            if is_broken {
+                troubles.extend(late.clone());
+            }
+            let case = Case {
+                seed,
+                end,
+                ..plain(Expects::Default, Arrivals::Constant, troubles.clone())
+            };
+            score.add(seed, is_broken, case.judge().exit());
+        }
+    }
+    score.finish("failures in the overtime");
+}
+
 #[test]
 fn a_timeout_counts_for_the_fault_that_it_met_first() {
     let case = Case {
