@@ -40,11 +40,18 @@ pub(super) fn measure_window(plan: &Plan) -> Window {
 }
 
 impl Evaluator<'_> {
-    /// Every expectation of the experiment. A default does not apply to a load without a request outside the faults.
+    /// Every expectation of the experiment. A default does not apply to a load without a request outside the faults, unless
+    /// a fault has taken over some that were stalled there.
     pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<ExpectationLine> {
         let judge = |expectation: &Expectation| {
             let window = self.selected_requests(expectation, plan);
-            (!expectation.is_default || window.counts.offered > 0).then(|| {
+            let has_stalls = || {
+                !self
+                    .analysis
+                    .stalled_waits(&expectation.selection, &window.spans)
+                    .is_empty()
+            };
+            (!expectation.is_default || window.counts.offered > 0 || has_stalls()).then(|| {
                 let line = self.judge_in(&window, expectation, plan);
                 self.allow_for_steps(line, expectation, experiment, plan)
             })

@@ -210,6 +210,11 @@ impl Case<'_> {
     /// Decides on the windows as they are. A failure that disturbances can explain becomes *cannot tell*.
     fn decide(self) -> ExpectationLine {
         let held = self.holds(&[]);
+        if held.unwrap_or(self.error_window.counts.offered == 0)
+            && let Some(line) = self.doubt_stalls()
+        {
+            return line;
+        }
         if held.is_none() {
             return self.explain_undecided();
         }
@@ -225,18 +230,13 @@ impl Case<'_> {
                 format!("cannot tell: {}, but {excuse}", self.describe_values(held)),
             );
         }
-        if held == Some(true)
-            && let Some(line) = self.doubt_stalls()
-        {
-            return line;
-        }
         ExpectationLine {
             held,
             ..self.unknown(Reason::Missed, self.describe_values(held))
         }
     }
 
-    /// *Cannot tell*, if the expectation holds only because a fault took over requests that had long been waiting in vain.
+    /// *Cannot tell*, if the expectation holds, or has no data, only because a fault took over requests that had long been waiting in vain.
     fn doubt_stalls(self) -> Option<ExpectationLine> {
         let spans = &self.error_window.spans;
         let waits = (self.trial.analysis).stalled_waits(&self.expectation.selection, spans);

@@ -161,6 +161,10 @@ fn generated_hangs_before_a_fault_do_not_pass_and_fail_only_if_they_outlast_it()
         if random.random_bool(0.3) {
             (hanging.harmless_faults).push((start - 400..start - 300, "pause"));
         }
+        // Then the load has no request at all that counts outside the fault.
+        if from < WARMUP && random.random_bool(0.5) {
+            (hanging.end, hanging.has_healthy_load) = (hanging.faults[0].end, true);
+        }
         let mut stuck = correct.clone();
         (stuck.troubles).push(Trouble::total(from.max(WARMUP + 500)..start, Symptom::Stuck));
         let twins = [
