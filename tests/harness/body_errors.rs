@@ -157,7 +157,7 @@ fn a_standard_error_is_no_success_unless_a_check_expects_it() {
 
 #[test]
 fn a_standard_error_in_a_stream_is_no_success_either() {
-    let call = "iterations = 6\nrequest = 'POST /mcp'\nbody = '{}'\nstream.events = 1";
+    let call = "iterations = 6\n[[load.steps]]\nrequest = 'POST /mcp'\nbody = '{}'\nstream.events = 1";
     let expected = format!("{call}\ncheck = \"json('$[-1].data.error.code') == -32603\"");
     let result = r#"{"jsonrpc": "2.0", "id": 1, "result": {"isError": false}}"#;
     for (data, load, own_error, code) in [

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::blame::Course;
 use super::detect::SYMPTOMS;
 use super::timeline::{RequestGroup, Timeline};
-use super::{JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
+use super::{Fault, JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
@@ -59,10 +59,31 @@ impl Timeline {
                     })
             })
         };
+        let is_unwatched = |load: &JudgedGroup<'_>| {
+            self.waited_through(load, faults).is_some_and(|fault| {
+                overdue < PROOF_TIME
+                    && load.failed_and_served(fault.begin..).1 < SUCCESSES_AFTER_PROMPT_RECOVERY
+            })
+        };
         self.groups(log)
-            .filter(|(_, groups)| groups.iter().any(|group| is_undecided(group, &groups[0])))
+            .filter(|(_, groups)| {
+                is_unwatched(&groups[0]) || groups.iter().any(|group| is_undecided(group, &groups[0]))
+            })
             .map(|(load, _)| load)
             .collect()
+    }
+
+    /// The last of `faults`, if `load` was waiting for responses when it began and sent nothing more. That it had no outage then
+    /// shows no recovery.
+    pub(super) fn waited_through(&self, load: &JudgedGroup<'_>, faults: &[Fault]) -> Option<Fault> {
+        let fault = *faults.last()?;
+        let planned = load
+            .slots
+            .iter()
+            .take_while(|slot| slot.first_sent.0 < self.promises.measure.to);
+        let has_only_waited = planned.clone().all(|slot| slot.last_sent() < fault.begin)
+            && planned.clone().any(|slot| slot.end > fault.begin);
+        (has_only_waited && self.supports_overtime() && fault.deadline != TrialTime::NEVER).then_some(fault)
     }
 
     /// A recovery can be demanded only if requests follow the faults: in the load itself or, given a deadline, in its overtime.

@@ -216,6 +216,40 @@ fn generated_failures_of_the_overtime_beyond_the_deadline_prevent_a_pass() {
     score.finish("failures in the overtime");
 }
 
+/// Each seed gives a slow service whose users wait from before its fault until the load is over, and which fails from then on. Its
+/// twin works, which only the overtime can show.
+#[test]
+fn generated_loads_that_wait_through_their_fault_need_a_later_success() {
+    let mut score = Score::default();
+    for seed in seeds(0..12) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let correct = Case {
+            seed,
+            end: 7_500,
+            service_time: random.random_range(3_800..5_000),
+            has_healthy_load: random.random_bool(0.5),
+            ..plain(
+                Expects::Default,
+                Arrivals::Users(random.random_range(1..=4)),
+                Vec::new(),
+            )
+        };
+        let broken = Case {
+            troubles: vec![Trouble::total(7_000..FOREVER, pick(random, &FAILURES))],
+            ..correct.clone()
+        };
+        score.add(seed, false, correct.judge().exit());
+        for has_overtime in [true, false] {
+            let case = Case {
+                has_overtime,
+                ..broken.clone()
+            };
+            score.add(seed, true, case.judge().exit());
+        }
+    }
+    score.finish("loads that wait through their fault");
+}
+
 #[test]
 fn a_timeout_counts_for_the_fault_that_it_met_first() {
     let case = Case {
