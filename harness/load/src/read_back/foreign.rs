@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use tally_clients::Exchange;
-use tally_history::{Doubt, Found};
+use tally_history::Doubt;
 use tally_trial::TrialError;
 
 use super::evidence::Evidence;
@@ -63,17 +63,17 @@ impl Reader<'_> {
         self.note_doubt(self.mix_up_among(pass, found).map(|(_, doubt)| doubt));
     }
 
-    /// Whether a `missed` write that got another's item is found when nothing else is read. Notes a doubt if so.
+    /// Whether a `missed` write that got another's item is not seen to be missed when nothing else is read. Notes a doubt if so.
     pub(super) fn are_replies_crossed(&self, pass: &Pass<'_>, missed: &Writes) -> Result<bool, TrialError> {
         let Some((write, doubt)) = self.mix_up_among(pass, missed) else {
             return Ok(false);
         };
-        let is_found_alone = self.read_once_until(pass, &[write], |write, exchange| {
+        let is_missed_alone = self.read_once_until(pass, &[write], |write, exchange| {
             let subject = self.subject(pass.check, write);
-            Evidence::new(&subject, exchange, None).judge().found == Found::Kept
+            Evidence::new(&subject, exchange, None).judge().found.is_miss()
         })?;
-        self.note_doubt(is_found_alone.then_some(doubt));
-        Ok(is_found_alone)
+        self.note_doubt((!is_missed_alone).then_some(doubt));
+        Ok(!is_missed_alone)
     }
 
     /// One of `writes` that was missed in a reply with the mark of another.

@@ -62,7 +62,9 @@ enum Subject {
     /// One read in so many returns the value of another item.
     MixesUp(u32),
     /// It keeps every write, but reads that overlap get the reply to a later one.
-    CrossesReplies,
+    CrossesReplies {
+        answers_lone_reads: bool,
+    },
     /// Correct; writes become visible at the next refresh of an index, which comes after 1 s and then every 12 s.
     Refreshes,
 }
@@ -262,7 +264,7 @@ impl Store {
             (200, format!(r#"{{"id": {id}}}"#))
         } else {
             match (self.value(key, node), self.form) {
-                (Some(value), _) if self.subject == Subject::CrossesReplies => {
+                (Some(value), _) if matches!(self.subject, Subject::CrossesReplies { .. }) => {
                     let path = text.split(' ').nth(1).unwrap();
                     (200, format!(r#"{{"value": {value}, "path": "{path}"}}"#))
                 }
@@ -296,7 +298,14 @@ impl Transport for Store {
         on_response: &mut dyn FnMut(&Exchange),
         stop: &dyn Fn() -> bool,
     ) -> Result<(), TrialError> {
-        let offset = 2 * usize::from(self.subject == Subject::CrossesReplies);
+        let offset = match self.subject {
+            // As when the run is interrupted.
+            Subject::CrossesReplies { answers_lone_reads } if count == 1 && !answers_lone_reads => {
+                return Ok(());
+            }
+            Subject::CrossesReplies { .. } => 2,
+            _ => 0,
+        };
         let write = |index: usize, bytes: &mut Vec<u8>| write((index + offset).min(count - 1), bytes);
         super::serve_in_turn((count, &write), on_response, stop, |n, bytes| {
             self.serve(n, bytes, pace.node)
@@ -435,10 +444,12 @@ fn reads_that_sometimes_miss_are_not_taken_for_lateness() {
 }
 
 #[test]
-fn a_write_that_is_found_when_it_is_read_alone_is_not_lost() {
-    let subject = Subject::CrossesReplies;
+fn a_write_that_got_anothers_item_is_lost_only_if_it_is_missed_alone() {
     for form in [Form::Value, Form::AnyNode, Form::AllNodes, Form::Scenario] {
         for (seed, within) in [(1, ""), (2, "within = '0s'\n"), (3, "within = '1s'\n")] {
+            let subject = Subject::CrossesReplies {
+                answers_lone_reads: seed != 3 || form != Form::Value,
+            };
             let text = (form.text(subject, 100, 1_000, seed))
                 .replace("when = 'after'\n", &format!("when = 'after'\n{within}"));
             let exit = verdict(
