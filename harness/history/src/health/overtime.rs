@@ -59,15 +59,20 @@ impl Timeline {
                     })
             })
         };
-        let is_unwatched = |load: &JudgedGroup<'_>| {
-            self.waited_through(load, faults).is_some_and(|fault| {
+        let is_unwatched = |groups: &[JudgedGroup<'_>]| {
+            self.waited_through(&groups[0], faults).is_some_and(|fault| {
+                let successes = |group: &JudgedGroup<'_>| group.failed_and_served(fault.begin..).1;
+                // The rest of an iteration that was waiting says nothing about its first steps.
+                let has_untried_step = groups
+                    .iter()
+                    .any(|group| !group.is_optional && successes(group) == 0);
                 overdue < PROOF_TIME
-                    && load.failed_and_served(fault.begin..).1 < SUCCESSES_AFTER_PROMPT_RECOVERY
+                    && (has_untried_step || successes(&groups[0]) < SUCCESSES_AFTER_PROMPT_RECOVERY)
             })
         };
         self.groups(log)
             .filter(|(_, groups)| {
-                is_unwatched(&groups[0]) || groups.iter().any(|group| is_undecided(group, &groups[0]))
+                is_unwatched(groups) || groups.iter().any(|group| is_undecided(group, &groups[0]))
             })
             .map(|(load, _)| load)
             .collect()

@@ -404,6 +404,26 @@ fn recorded(requests: &[Request]) -> Timeline {
 }
 
 #[test]
+fn a_load_that_waited_through_its_fault_goes_on_until_each_step_has_worked() {
+    let request = |step, due: u64, end: u64| Request {
+        load: 0,
+        step: Some(step),
+        node: None,
+        is_cut_off: false,
+        due: due * MILLISECOND,
+        end: end * MILLISECOND,
+        served: true,
+    };
+    let mut requests = vec![request(0, 0, 2), request(1, 2, 5_000), request(1, 5_000, 10_001)];
+    requests.extend((10_001..10_007).map(|due| request(1, due, due + 1)));
+    for open in [vec![0], Vec::new()] {
+        let faults = explained(&[(6_000, 7_000)], std::slice::from_ref(&requests));
+        assert_eq!(recorded(&requests).undecided_loads(&faults, 0), open);
+        requests.push(request(0, 10_100, 10_102));
+    }
+}
+
+#[test]
 fn a_load_goes_on_only_while_its_outage_is_open() {
     for (healed, until, is_open) in [
         (3_000, 3_000, false),
