@@ -8,7 +8,9 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 /// The most characters of `text(...)`.
 const MAX_TEXT_LENGTH: i64 = 16 << 20;
-/// The fewest letters of a `text(...)` that is taken to be unique: they hold 56 random bits.
+/// The fewest random bits of a `text(...)` that is taken to be unique.
+const MIN_MARK_BITS: f64 = 56.0;
+/// The fewest lower-case letters that hold them.
 pub(crate) const MIN_MARK_LENGTH: usize = 12;
 /// How far a time may be from now: a hundred years.
 const MAX_TIME_OFFSET: SignedDuration = SignedDuration::from_hours(100 * 366 * 24);
@@ -167,10 +169,23 @@ impl Generator {
     }
 
     /// Whether its values are *marks*: so unlikely to repeat that each identifies the write that sent it.
-    pub const fn is_mark(&self) -> bool {
+    pub fn is_mark(&self) -> bool {
         match self {
             Self::Uuid => true,
             Self::Text(shortest, _) => *shortest >= MIN_MARK_LENGTH as i64,
+            // Other characters may be escaped in a reply.
+            Self::Characters(length, alphabet) if alphabet.iter().all(char::is_ascii_alphanumeric) => {
+                // Only the beginning of a mark in lower case is compared.
+                let is_lower_case = alphabet.iter().all(char::is_ascii_lowercase);
+                let compared = if is_lower_case {
+                    (*length).min(MIN_MARK_LENGTH as i64)
+                } else {
+                    *length
+                };
+                let occurrences = |one| alphabet.iter().filter(|other| **other == one).count();
+                let likeliest = ('0'..='z').map(occurrences).max().unwrap_or(1);
+                compared as f64 * (alphabet.len() as f64 / likeliest as f64).log2() >= MIN_MARK_BITS
+            }
             _ => false,
         }
     }
@@ -390,6 +405,11 @@ mod tests {
             ("{{ uuid }}", true),
             ("{{ text(12) }}", true),
             ("{{ text(11, 40) }}", false),
+            ("{{ text(14, '0123456789abcdef') }}", true),
+            ("{{ text(13, '0123456789abcdef') }}", false),
+            ("{{ text(60, '0001') }}", false),
+            ("{{ text(60, 'ab') }}", false),
+            ("{{ text(60, '0&<') }}", false),
             ("{{ random(1, 1000000) }}", false),
         ] {
             assert_eq!(value(template, 1) != value(template, 2), is_mark, "{template}");
