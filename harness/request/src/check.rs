@@ -312,6 +312,12 @@ impl BoundCheck {
         })
     }
 
+    /// Whether it reads the body as text.
+    pub fn asks_text(&self) -> bool {
+        self.root
+            .any(&mut |node| matches!(node, Node::Body | Node::Regex(_)))
+    }
+
     /// Whether it reads JSON or applies a pattern, which costs far more for each byte than a search or a copy.
     pub fn parses(&self) -> bool {
         self.root.any(&mut |node| {

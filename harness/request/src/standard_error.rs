@@ -3,8 +3,10 @@
 //! A body may hold several responses, as a batch or as server-sent events. Over a WebSocket or a shared stream, GraphQL also puts each
 //! in the `payload` of a message.
 
+use crate::BoundCheck;
 use crate::error::Undecodable;
 use crate::json::{Json, Kind};
+use crate::path::Path;
 use crate::response::{ResponseView, Unreadable};
 
 impl ResponseView<'_> {
@@ -36,6 +38,14 @@ impl ResponseView<'_> {
         } else {
             elements.find_map(in_batch)
         })
+    }
+}
+
+impl BoundCheck {
+    /// Whether it reads the error that [`ResponseView::standard_error`] found at `path`, or a part of it.
+    pub fn reads_error(&self, view: &ResponseView<'_>, path: &str) -> bool {
+        let errors = Path::parse(path).ok().and_then(|path| path.find(view).ok());
+        errors.is_some_and(|errors| self.fields().iter().any(|field| field.leads_into(&errors, view)))
     }
 }
 
@@ -107,6 +117,27 @@ mod tests {
                     "{body} {value}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_condition_reads_an_error_by_where_its_paths_lead() {
+        let call = r#"{"jsonrpc": "2.0", "error_count": 0, "error": {"code": 3}}"#;
+        let batch = format!(r#"[{{"jsonrpc": "2.0", "result": 1}}, {call}]"#);
+        for (body, condition, reads) in [
+            (call, "json('$.error.code') == 3", true),
+            (call, r#"json('$["error"].data') != 3"#, true),
+            (call, "json('$..code')", true),
+            (call, "json('$.error_count') == 0", false),
+            (call, "json('$.result') != '$.error'", false),
+            (&batch, "json('$[*].error.code')", true),
+            (&batch, "json('$[0].error')", false),
+            (&batch, "json('$.error')", false),
+        ] {
+            let view = ResponseView::new(200, &|_| None, body.as_bytes(), Duration::ZERO);
+            let check = Check::parse(condition).unwrap().bind(&Scope::default()).unwrap();
+            let path = view.standard_error().unwrap().unwrap();
+            assert_eq!(check.reads_error(&view, &path), reads, "{condition}");
         }
     }
 

@@ -57,7 +57,7 @@ impl Call {
 
 impl PreparedRequest {
     /// Like [`Self::try_status`] for a request of the load, where a standard error is a [`BODY_ERROR`] too. One of the
-    /// load's `checks` that is about errors decides instead, since it may expect them.
+    /// load's `checks` that reads the error decides instead, since it may expect it.
     pub(crate) fn try_status_under_load(
         &self,
         response: &Response,
@@ -67,14 +67,25 @@ impl PreparedRequest {
             return self.try_status(response);
         }
         match self.standard_error_path(response).transpose() {
-            Some(error)
-                if !checks.iter().any(|(_, check)| is_about_errors(check))
-                    && !self.is_declared_denial(response) =>
-            {
-                error.map(|_| BODY_ERROR)
+            Some(error) if !self.is_declared_denial(response) => {
+                let path = error?;
+                if checks
+                    .iter()
+                    .any(|(_, check)| self.is_error_read(response, &path, check))
+                {
+                    self.try_status(response)
+                } else {
+                    Ok(BODY_ERROR)
+                }
             }
             _ => self.try_status(response),
         }
+    }
+
+    /// Whether `condition` reads the standard error that `response` has at `path`.
+    fn is_error_read(&self, response: &Response, path: &str, condition: &BoundCheck) -> bool {
+        self.decode(response, Duration::ZERO, |view| condition.reads_error(view, path))
+            .unwrap_or(false)
     }
 
     /// Whether a response meets the load's `denied`. A server error is never a denial, because its request may have taken effect.
@@ -142,7 +153,7 @@ impl PreparedRequest {
     /// Where a successful response has a standard error, unless the target's own `error` decides about that.
     fn standard_error_path(&self, response: &Response) -> Result<Option<String>, String> {
         let own = self.error_condition.as_deref();
-        if own.is_some_and(may_read_list)
+        if own.is_some_and(BoundCheck::asks_text)
             || !matches!(self.protocol.status(response), Status::Http(SWITCHED | 200..300))
         {
             return Ok(None);
@@ -153,20 +164,9 @@ impl PreparedRequest {
                 Err(format!("the call may have failed: {why}"))
             }
             // A condition that names only members, as `$.error` does, sees nothing in a batch or a stream.
-            found => Ok((found.ok().flatten()).filter(|path| own.is_none() || path.starts_with("$["))),
+            found => Ok(found.ok().flatten().filter(|path| {
+                own.is_none_or(|own| path.starts_with("$[") && !self.is_error_read(response, path, own))
+            })),
         }
     }
-}
-
-/// Whether a condition can tell anything about the elements of a list.
-fn may_read_list(condition: &BoundCheck) -> bool {
-    ["$[", "$..", "$.*", "body", "regex("]
-        .iter()
-        .any(|sign| condition.text().contains(sign))
-}
-
-/// Whether a check reads the field of a standard error.
-fn is_about_errors(check: &BoundCheck) -> bool {
-    let fields = ["$.error", "].data.error", ".payload.errors", ".isError"];
-    fields.iter().any(|field| check.text().contains(field))
 }

@@ -54,6 +54,19 @@ impl JsonField {
         self.path.text()
     }
 
+    /// Whether it, or one of its parents, leads to one of `values` or into it.
+    pub(crate) fn leads_into(&self, values: &[Json<'_>], view: &ResponseView<'_>) -> bool {
+        let paths = std::iter::once(&self.path).chain(&self.parents);
+        // Each value is a slice of the body's text.
+        let span = |value: &Json<'_>| value.text().as_bytes().as_ptr_range();
+        let mut found = paths.flat_map(|path| path.find(view).unwrap_or_default());
+        found.any(|found| {
+            values
+                .iter()
+                .any(|value| span(value).contains(&span(&found).start))
+        })
+    }
+
     /// Looks for it in a response.
     pub fn presence(&self, view: &ResponseView<'_>) -> Presence {
         // A database reply may hold its JSON inside a string.
