@@ -33,7 +33,7 @@ SEEDS = {
     "ends_among_the_reads": 2_000,
     "generated_slow_services": 1_000,
     "generated_hangs": 1_000,
-    "generated_loads_that_wait": 200,
+    "generated_loads_need_a_success": 1_000,
     "generated_failures_of_the_overtime": 200,
     "behind_a_sign_in_page": 2_000,
 }

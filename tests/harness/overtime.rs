@@ -152,6 +152,18 @@ fn a_refusal_that_a_check_allows_is_no_recovery() {
 }
 
 #[test]
+fn a_load_that_sent_nothing_after_the_fault_goes_on_and_needs_no_new_login() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    let load = "users = 1, think = '1m', login = [{ request = 'POST /' }], steps = [{ request = 'PUT /{{ id }}', effect = 'write' }]";
+    let sandbox = Sandbox::new();
+    run(&sandbox, "201", load, "2s", CRASH).expect_of_run(0);
+    assert_eq!(record(&sandbox).1.len(), 1);
+}
+
+#[test]
 fn a_restart_does_not_hide_that_a_pause_wedged_the_service() {
     if !installed(&["python3"]) {
         return;

@@ -100,6 +100,39 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
     }
 }
 
+impl Pattern {
+    /// The time from which it sends nothing more. That is the end of `span`, unless its rate or its users drop to zero for good.
+    pub fn end(&self, span: Span) -> u64 {
+        let span_end = nanos(span.warmup.saturating_add(span.measure));
+        let sends = |rate: Rate| rate > Rate::default();
+        let end = match self {
+            // When an `mmpp` pauses is a matter of chance.
+            Self::Closed { .. } | Self::Mmpp { .. } => Some(span_end),
+            Self::Users { stages } => {
+                let active = lines(stages)
+                    .filter(|line| line.start < span_end.min(line.end) && line.from.max(line.to) > 0);
+                active.map(|line| line.end).last()
+            }
+            _ => {
+                let pieces = pieces(self, span, &mut Stream::new(0, "", ""));
+                pieces.into_iter().rev().find_map(|piece| {
+                    let (start, end, is_active) = match piece {
+                        Piece::Even { start, end, rate } | Piece::Random { start, end, rate } => {
+                            (start, end, sends(rate))
+                        }
+                        Piece::Slope { start, end, from, to } => (start, end, sends(from) || sends(to)),
+                        Piece::Counted {
+                            start, end, count, ..
+                        } => (start, end, count > 0),
+                    };
+                    (is_active && start < end).then_some(end)
+                })
+            }
+        };
+        end.unwrap_or(0).min(span_end)
+    }
+}
+
 /// Approximates a parabola from `base` to `peak` and back by [`HILL_INTERVALS`] steps. A step whose middle is at
 /// fraction `x` of the measure phase has the rate `base + 4x(1-x) * (peak - base)`.
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {

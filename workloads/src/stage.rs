@@ -93,6 +93,38 @@ mod tests {
     }
 
     #[test]
+    fn a_pattern_ends_when_it_drops_to_zero_for_good() {
+        let span = Span {
+            warmup: Duration::from_secs(2),
+            measure: Duration::from_secs(8),
+        };
+        for (stages, end) in [
+            (&[(2, 4)][..], 10),
+            (&[(2, 4), (3, 0)], 5),
+            (&[(2, 4), (0, 0), (3, 0)], 2),
+            (&[(2, 4), (0, 0), (3, 0), (0, 1)], 10),
+            (&[(2, 4), (0, 0), (9, 0), (1, 1)], 2),
+        ] {
+            let rates = stages
+                .iter()
+                .map(|&(seconds, rate)| stage((seconds, Rate::from_micro(rate))));
+            let users = stages
+                .iter()
+                .map(|&(seconds, users)| stage((seconds, users as u32)));
+            for pattern in [
+                Pattern::Stages {
+                    stages: rates.collect(),
+                },
+                Pattern::Users {
+                    stages: users.collect(),
+                },
+            ] {
+                assert_eq!(pattern.end(span), end * SECOND, "{pattern:?}");
+            }
+        }
+    }
+
+    #[test]
     fn arrivals_follow_the_area_under_the_stages() {
         let stages = [(2, 40), (0, 100), (1, 100), (1, 0), (1, 0), (0, 7)];
         let stages = stages

@@ -20,6 +20,7 @@ pub const AVAILABILITY: &str = CheckResult::AVAILABILITY;
 // The remedies that this checker suggests when it cannot tell.
 const LENGTHEN_MEASURE_PHASE: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
 const ALLOW_REQUESTS_AFTER_LOAD: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";
+const MOVE_FAULT: &str = "every load had ended before that fault: start it earlier, or lengthen a load";
 const STATE_DEADLINE: &str =
     "a one-way change has no deadline: expect a `time_to_recover` to require a recovery";
 const DELAY_RESTART: &str =
@@ -132,6 +133,7 @@ impl Availability {
             OutageSign::Failures(load) | OutageSign::DeclinedWrites(load) => self.last_failures.get(&load),
             OutageSign::Silence | OutageSign::IntermittentReads => self.last_failures.values().max(),
             OutageSign::Unreadable(write) => return Some(write),
+            OutageSign::NoLoad => None,
         };
         failure.map(|(_, id)| *id)
     }
@@ -143,6 +145,7 @@ impl Availability {
             OutageSign::Silence if is_direct => return CHECK_SERVICE,
             OutageSign::Silence | OutageSign::Unreadable(_) => return CHECK_PATH,
             OutageSign::IntermittentReads => return ADD_READS,
+            OutageSign::NoLoad => return MOVE_FAULT,
         };
         // `None` is less than any time, so a denial without any failure counts too.
         let last_failure = self.last_failures.get(&load).map(|(due, _)| due);

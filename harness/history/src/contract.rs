@@ -84,6 +84,12 @@ pub struct LoadContract {
     /// The indices of the steps that need not be reached.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub optional_steps: Vec<u16>,
+    /// The indices of the steps that its iterations have to reach: neither optional ones nor those of the login. Empty in older trials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub required_steps: Vec<u16>,
+    /// From when it is to start no more iterations. None if their number is fixed, and in older trials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<u64>,
     /// Which of its responses may fail their checks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerances: Vec<Tolerance>,

@@ -5,10 +5,11 @@
 //! The history of each group is divided into *periods* that do not overlap, so an outage is observed only once.
 //! `detect` finds the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge`
 //! holds each outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected
-//! of.
+//! of. `evidence` demands successes after the faults, and `overtime` decides which loads go on.
 
 mod blame;
 mod detect;
+mod evidence;
 mod judge;
 mod overtime;
 mod reads;
@@ -35,6 +36,8 @@ const MAX_NOISE_DURATION: Duration = Duration::from_millis(250);
 const SHORTEST_STREAK: Duration = Duration::from_secs(1);
 /// How long a service has to be watched before its state counts as lasting.
 pub const SETTLING_TIME: Duration = Duration::from_secs(2);
+/// How many requests have to succeed after a fault that no outage outlasted.
+const SUCCESSES_AFTER_PROMPT_RECOVERY: u64 = 5;
 
 /// An outage, with what a checker needs to give advice and evidence.
 #[derive(Clone, Debug)]
@@ -60,6 +63,8 @@ pub enum OutageSign {
     DeclinedWrites(u16),
     /// Nothing was served any more, not even a read after the load.
     Silence,
+    /// Nothing was sent after a fault, because all loads had ended before it.
+    NoLoad,
     /// The read-back of the write with this id was given up for server errors.
     Unreadable(u64),
     /// Read-backs worked only now and then.

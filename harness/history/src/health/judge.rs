@@ -53,7 +53,6 @@ impl Timeline {
                 let outages = courses.split_inclusive(|course| !course.goes_on);
                 found.extend(outages.filter_map(|courses| self.of_group(load, group, courses, &faults, log)));
             }
-            after_load.extend(self.unwatched(load, &groups[0], &faults, log));
             after_load.extend(self.of_read_backs(load, groups[0].standard.error_budget, &faults, log));
         }
         // The sorts are stable, so among equals a whole load comes before its parts, and both before later reads.
@@ -69,6 +68,8 @@ impl Timeline {
                 None => outages.push(outage),
             }
         }
+        outages.extend(self.unseen_outages(&faults, log));
+        outages.sort_by_key(|outage| Reverse(outage.row.lapse));
         outages
     }
 
@@ -300,36 +301,6 @@ impl Timeline {
                 seconds(self.time_allowed())
             ),
         }
-    }
-
-    /// The outage that `load` may have, if it waited through the last fault and no later request succeeded.
-    fn unwatched(
-        &self,
-        load: u16,
-        group: &JudgedGroup<'_>,
-        faults: &[Fault],
-        log: &[FaultRecord],
-    ) -> Option<JudgedOutage> {
-        let fault = self.waited_through(group, faults)?;
-        let (failed, served) = group.failed_and_served(fault.begin..);
-        let mut row = Outage {
-            groups: vec![self.describe(load, group.group)],
-            began: fault.begin,
-            last_failure: fault.begin,
-            deadline: fault.deadline.finite(),
-            failed,
-            suspects: names([&fault], log),
-            lapse: Some(Lapse::Unobserved),
-            ..Outage::default()
-        };
-        row.text = self.text(&row, group, (&log[fault.index].name, fault.end), false);
-        (served == 0).then_some(JudgedOutage {
-            row,
-            sign: OutageSign::Failures(load),
-            lasted: Duration::ZERO,
-            has_ended: false,
-            is_delayed: false,
-        })
     }
 
     /// The time allowed for an outage that the reads after the load show. Older trials have only this one.

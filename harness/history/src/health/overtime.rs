@@ -10,7 +10,9 @@ use std::time::Duration;
 use super::blame::Course;
 use super::detect::SYMPTOMS;
 use super::timeline::{RequestGroup, Timeline};
-use super::{Fault, JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
+use super::{
+    JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK, SUCCESSES_AFTER_PROMPT_RECOVERY,
+};
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
@@ -21,8 +23,6 @@ pub const PROOF_TIME: u64 = 5_000_000_000;
 pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
 /// This many requests suffice to prove that a service fails half of them, if it failed none of 25 before the fault.
 const PROOF_REQUESTS: u64 = 150;
-/// How many requests have to succeed after an outage that ended with its fault.
-const SUCCESSES_AFTER_PROMPT_RECOVERY: u64 = 5;
 /// How many requests have to succeed after an outage that outlasted its fault. A service that fails half of its
 /// requests has such a streak once in a million times.
 const SUCCESSES_AFTER_LATE_RECOVERY: u64 = 20;
@@ -33,17 +33,17 @@ impl Timeline {
         !self.contract.loads.is_empty()
     }
 
-    /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline. All faults are over, and the
-    /// overtime has lasted for `overdue` nanoseconds beyond the deadline.
+    /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline, and those that have shown
+    /// too little since the faults. All faults are over, and the overtime has lasted for `overdue` nanoseconds beyond the deadline.
     pub fn undecided_loads(&self, log: &[FaultRecord], overdue: u64) -> Vec<u16> {
         // Later requests say nothing about faults that were all over before another began.
-        let faults = self.faults(log);
+        let all_faults = self.faults(log);
         let is_fresh_start = |index: &usize| {
-            faults[..*index]
+            all_faults[..*index]
                 .iter()
-                .all(|fault| fault.end <= faults[*index].begin)
+                .all(|fault| fault.end <= all_faults[*index].begin)
         };
-        let faults = &faults[(0..faults.len()).rfind(is_fresh_start).unwrap_or(0)..];
+        let faults = &all_faults[(0..all_faults.len()).rfind(is_fresh_start).unwrap_or(0)..];
 
         let load_end = TrialTime(self.promises.measure.to);
         let is_undecided = |group: &JudgedGroup<'_>, load: &JudgedGroup<'_>| {
@@ -59,36 +59,13 @@ impl Timeline {
                     })
             })
         };
-        let is_unwatched = |groups: &[JudgedGroup<'_>]| {
-            self.waited_through(&groups[0], faults).is_some_and(|fault| {
-                let successes = |group: &JudgedGroup<'_>| group.failed_and_served(fault.begin..).1;
-                // The rest of an iteration that was waiting says nothing about its first steps.
-                let has_untried_step = groups
-                    .iter()
-                    .any(|group| !group.is_optional && successes(group) == 0);
-                overdue < PROOF_TIME
-                    && (has_untried_step || successes(&groups[0]) < SUCCESSES_AFTER_PROMPT_RECOVERY)
-            })
-        };
         self.groups(log)
-            .filter(|(_, groups)| {
-                is_unwatched(groups) || groups.iter().any(|group| is_undecided(group, &groups[0]))
+            .filter(|(load, groups)| {
+                groups.iter().any(|group| is_undecided(group, &groups[0]))
+                    || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
             .collect()
-    }
-
-    /// The last of `faults`, if `load` was waiting for responses when it began and sent nothing more. That it had no outage then
-    /// shows no recovery.
-    pub(super) fn waited_through(&self, load: &JudgedGroup<'_>, faults: &[Fault]) -> Option<Fault> {
-        let fault = *faults.last()?;
-        let planned = load
-            .slots
-            .iter()
-            .take_while(|slot| slot.first_sent.0 < self.promises.measure.to);
-        let has_only_waited = planned.clone().all(|slot| slot.last_sent() < fault.begin)
-            && planned.clone().any(|slot| slot.end > fault.begin);
-        (has_only_waited && self.supports_overtime() && fault.deadline != TrialTime::NEVER).then_some(fault)
     }
 
     /// A recovery can be demanded only if requests follow the faults: in the load itself or, given a deadline, in its overtime.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use tally_config::{Experiment, Scenario, Service};
 use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
+use tally_workloads::Span;
 
 use super::{checks, tolerances, websockets};
 
@@ -29,15 +30,30 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
         let group_durations = groups.map(|group| (group_sample(&group.name), true));
         let metrics: BTreeSet<_> = custom_metrics.chain(group_durations).collect();
 
+        let steps = spec.step_names();
+        let optional_steps: Vec<u16> = (0..)
+            .zip(spec.scenario.iter().flat_map(Scenario::measured_steps))
+            .filter_map(|(number, step)| step.is_optional.then_some(number))
+            .collect();
+        // The steps of the login come first.
+        let login_steps = spec.scenario.as_ref().map_or(0, |scenario| scenario.login.len());
+        let iteration_steps = login_steps as u16..steps.len() as u16;
+        let iterations = spec.iterations.count(&load.pattern);
+        let span = Span {
+            warmup: experiment.phases.warmup,
+            measure: experiment.phases.measure,
+        };
+
         LoadContract {
             name: load.name.clone(),
-            steps: spec.step_names(),
+            steps,
             users: load.pattern.max_users(),
-            iterations: spec.iterations.count(&load.pattern),
-            optional_steps: (0..)
-                .zip(spec.scenario.iter().flat_map(Scenario::measured_steps))
-                .filter_map(|(number, step)| step.is_optional.then_some(number))
+            iterations,
+            required_steps: iteration_steps
+                .filter(|step| !optional_steps.contains(step))
                 .collect(),
+            optional_steps,
+            end: iterations.is_none().then(|| load.pattern.end(span)),
             checks: checks::of_load(&load.name, spec, service),
             tolerances: tolerances::of_load(&load.name, spec, service),
             metrics: metrics.into_iter().collect(),

@@ -1,6 +1,6 @@
 //! The sentences about the faults, and how the service recovered from them.
 
-use tally_history::window_name;
+use tally_history::{Lapse, window_name};
 use tally_output::Exit;
 
 use super::figures::{readable_time, windows};
@@ -69,6 +69,11 @@ pub(super) fn describe_faults(trials: &[Judgement]) -> Option<String> {
 fn longest_outage(trials: &[Judgement]) -> Option<String> {
     let mut outages = Vec::new();
     for trial in trials.iter().filter(|trial| trial.report.validity().is_valid()) {
+        // A later error in the overtime puts the recovery in doubt, although no metric counts it.
+        let mut rows = trial.report.correctness.iter().flat_map(|found| &found.outages);
+        if rows.any(|row| row.lapse == Some(Lapse::Suspected) && row.recovered.is_none()) {
+            return None;
+        }
         for (fault, times) in trial.report.faults.iter().zip(&trial.report.summary.faults) {
             if fault.effective.is_some() && !fault.had_no_outage() {
                 let proven = fault.aftermath.proven_by_load.values().max();

@@ -7,6 +7,7 @@ use tally_output::Exit;
 use super::case::{Arrivals, Case, DEADLINE, Expects, FAILURES, FOREVER, Symptom, Trouble, WARMUP, pick};
 use super::score::Score;
 use super::{plain, seeds};
+use crate::run::sentence::sentence;
 
 /// A service that fails `share` of its requests all the time, with any load, fault and expectation.
 fn failing(seed: u64, share: f64) -> Case {
@@ -210,35 +211,53 @@ fn generated_failures_of_the_overtime_beyond_the_deadline_prevent_a_pass() {
                 end,
                 ..plain(Expects::Default, Arrivals::Constant, troubles.clone())
             };
-            score.add(seed, is_broken, case.judge().exit());
+            let judged = case.judge();
+            score.add(seed, is_broken, judged.exit());
+            let text = sentence(judged.exit(), &[judged], None);
+            assert!(!is_broken || !text.contains("fully recovered"), "{text}");
         }
     }
     score.finish("failures in the overtime");
 }
 
-/// Each seed gives a slow service whose users wait from before its fault until the load is over, and which fails from then on. Its
-/// twin works, which only the overtime can show.
+/// Each seed gives a load that sends little or nothing after its fault, because it is sparse or its users are waiting. The service,
+/// or one of its nodes, fails from then on. Its twin works, which only the overtime can show.
 #[test]
-fn generated_loads_that_wait_through_their_fault_need_a_later_success() {
+fn generated_loads_need_a_success_after_their_fault() {
+    use Arrivals::{Constant, Poisson, Users};
     let mut score = Score::default();
-    for seed in seeds(0..12) {
+    for seed in seeds(0..30) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let start = random.random_range(9_000..11_000);
+        let healed = start + random.random_range(10..500);
+        let is_slow = random.random_bool(0.3);
+        let arrivals = pick(random, &[Users(1), Users(4), Constant, Poisson]);
         let correct = Case {
             seed,
-            end: 7_500,
-            service_time: random.random_range(3_800..5_000),
+            rate: if is_slow { 20 } else { 1 },
+            service_time: if is_slow {
+                random.random_range(3_800..5_000)
+            } else {
+                0
+            },
+            nodes: pick(random, &[1, 3]),
+            faults: Vec::from_iter(Some(start..healed)),
+            ends_with_restart: random.random(),
+            end: healed + random.random_range(1..500),
             has_healthy_load: random.random_bool(0.5),
-            ..plain(
-                Expects::Default,
-                Arrivals::Users(random.random_range(1..=4)),
-                Vec::new(),
-            )
+            ..plain(Expects::Default, arrivals, Vec::new())
         };
         let broken = Case {
-            troubles: vec![Trouble::total(7_000..FOREVER, pick(random, &FAILURES))],
+            troubles: vec![Trouble {
+                node: pick(random, &[None, Some(0)]),
+                ..Trouble::total(healed..FOREVER, pick(random, &FAILURES))
+            }],
             ..correct.clone()
         };
-        score.add(seed, false, correct.judge().exit());
+        let judged = correct.judge();
+        if !score.add(seed, false, judged.exit()) {
+            println!("{correct:?}\n{}", sentence(judged.exit(), &[judged], None));
+        }
         for has_overtime in [true, false] {
             let case = Case {
                 has_overtime,
@@ -247,7 +266,7 @@ fn generated_loads_that_wait_through_their_fault_need_a_later_success() {
             score.add(seed, true, case.judge().exit());
         }
     }
-    score.finish("loads that wait through their fault");
+    score.finish("loads that send little after their fault");
 }
 
 #[test]
@@ -325,7 +344,7 @@ fn occasional_errors_are_not_called_a_failed_recovery() {
         ..plain(Expects::Nothing, Arrivals::Constant, Vec::new())
     };
     let judged = case.judge();
-    let text = crate::run::sentence::sentence(judged.exit(), &[judged], None);
+    let text = sentence(judged.exit(), &[judged], None);
     assert!(
         text.contains("served again after `f0`, but failed") && text.contains("before any fault"),
         "{text}"

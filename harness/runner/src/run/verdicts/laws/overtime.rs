@@ -1,4 +1,4 @@
-//! Lets a generated load go on in virtual time, for as long as the rule keeps its outage open.
+//! Lets the generated loads go on in virtual time, for as long as the rule keeps them open.
 
 use tally_history::{FaultRecord, LONGEST_PROOF_TIME, Line, RequestRecord, Timeline};
 
@@ -29,9 +29,9 @@ impl Case {
         let mut now = load.iter().map(end).fold(healed, u64::max);
         let overdue_from = (healed + deadline / MILLISECOND).max(now);
         let until = overdue_from + LONGEST_PROOF_TIME / MILLISECOND;
-        let has_open_load = |timeline: &Timeline, now: u64| {
+        let open_loads = |timeline: &Timeline, now: u64| {
             let overdue = now.saturating_sub(overdue_from) * MILLISECOND;
-            !timeline.undecided_loads(faults, overdue).is_empty()
+            timeline.undecided_loads(faults, overdue)
         };
         let nodes = u64::from(self.nodes);
         let senders = match self.arrivals {
@@ -41,15 +41,20 @@ impl Case {
         let pause = senders * 1_000 / self.rate;
 
         let mut records = Vec::new();
-        while self.has_overtime && now < until && has_open_load(timeline, now) {
+        while self.has_overtime && now < until && !open_loads(timeline, now).is_empty() {
             let mut due: Vec<u64> = (0..senders)
                 .map(|sender| now + pause * sender / senders)
                 .collect();
             let mut in_flight = Vec::new();
-            let mut is_open = true;
-            while is_open && now < until {
+            let mut open = open_loads(timeline, now);
+            while !open.is_empty() && now < until {
+                // The healthy load has one request in each interval.
+                if open.contains(&1) {
+                    let id = load.len() + records.len() + in_flight.len();
+                    in_flight.push(self.request(id, 1, (now / REVIEW_INTERVAL % nodes) as u16, now));
+                }
                 now += REVIEW_INTERVAL;
-                for (sender, due) in due.iter_mut().enumerate() {
+                for (sender, due) in due.iter_mut().enumerate().filter(|_| open.contains(&0)) {
                     while *due < now {
                         let id = load.len() + records.len() + in_flight.len();
                         let record = self.request(id, 0, sender as u16 % self.nodes, *due);
@@ -62,7 +67,8 @@ impl Case {
                     timeline.add(Line::Request(&record));
                     records.push(record);
                 }
-                is_open = has_open_load(timeline, now);
+                let still_open = open_loads(timeline, now);
+                open.retain(|load| still_open.contains(load));
             }
 
             for record in in_flight {
