@@ -264,7 +264,7 @@ fn write_timeline(
         let deadline = deadline.map_or_else(|| plan.default_deadline(), Duration::from_nanos);
         writeln!(
             out,
-            "  Extra requests: a load whose outage is still open goes on, at no more than its own pace,\n  \
+            "  Extra requests: a load that has not shown its recovery goes on, at no more than its own pace,\n  \
              until {} past the deadline ({} after the last fault), or {} at a low rate. They count in no figure.",
             format_duration(Duration::from_nanos(tally_history::PROOF_TIME)),
             format_duration(deadline),
