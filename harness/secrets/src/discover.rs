@@ -121,7 +121,7 @@ pub fn discover_unused(source: &str, experiment: &str, public: &str) -> Vec<Secr
 
 type Pairs<'a> = Vec<(&'a str, &'a str)>;
 
-/// The headers that are not known to be harmless, and the fields that are named like keys.
+/// The headers that are not known to be harmless, and the fields and settings that are named like keys.
 ///
 /// Without such a name, a value that is also in a path, a body or a check is left out. It is data, and the stored experiment
 /// could not run with a variable in its place.
@@ -144,6 +144,7 @@ fn possible_credentials<'a>(experiment: &'a Value, texts: &[&'a str]) -> (Pairs<
             .filter(|(name, _)| is_key_name(name));
         fields.extend(named.map(|(name, place)| (name, &text[place])));
     }
+    fields.extend(crate::settings::keys(experiment));
     settings.extend(headers.iter().chain(&fields).map(|(_, value)| *value));
 
     // A header with a recognised credential inside keeps the rest of its value.
@@ -404,6 +405,38 @@ mod tests {
                 "TALLY_PRIVATE_TOKEN=p3Rv8Tk1"
             ]
         );
+    }
+
+    #[test]
+    fn a_generated_key_is_a_secret_in_any_setting_of_a_program() {
+        let places: [fn(&str, &str) -> Value; 6] = [
+            |name, value| json!({ "files": [{ "path": "a.ini", "text": format!("[app]\n{name} = {value}\n") }] }),
+            |name, value| json!({ "files": [{ "path": "a.yaml", "text": format!("app:\n  {name}: {value}\n") }] }),
+            |name, value| json!({ "files": [{ "path": "a.json", "text": format!(r#"{{"{name}": "{value}"}}"#) }] }),
+            |name, value| json!({ "environment": [[name, value]] }),
+            |name, value| json!({ "command": ["shop", format!("--{name}"), value] }),
+            |name, value| json!({ "command": ["shop", format!("--{name}={value}")] }),
+        ];
+        let key = "8Jq1vXk29qLm7Hd3Wf6T";
+        for place in places {
+            for (name, value, is_secret) in [
+                ("session.encrypt_key", key, true),
+                ("hash-salt", key, true),
+                ("sort_key", "creation-time", false),
+                ("key_file", key, false),
+                ("cluster_id", key, false),
+                ("kek", "dGhpcnR5X3R3b19ieXRlX2tleWJsYWhibGFoYmxhaGg=", true),
+                ("instance", "0b9f6f0e-5a53-4c0b-9d0c-7f1f3c2a8e41", false),
+                ("data", "/srv/x8Kq2Lm9/f4Nc7Cd2/p3Rv8Tk1/n3Xt8Tk1", false),
+            ] {
+                let experiment = place(name, value);
+                let is_found = found(&experiment, &[])
+                    .iter()
+                    .any(|secret| secret.ends_with(value));
+                assert_eq!(is_found, is_secret, "{experiment}");
+            }
+        }
+        assert_eq!(found(&json!({ "body": format!("sort_key={key}") }), &[]), [""; 0]);
     }
 
     #[test]

@@ -44,6 +44,7 @@ mod names;
 mod quoted;
 mod recognised;
 mod scan;
+mod settings;
 mod shape;
 mod sources;
 mod spellings;
