@@ -34,6 +34,7 @@ SEEDS = {
     "generated_slow_services": 1_000,
     "generated_hangs": 1_000,
     "generated_loads_need_a_success": 1_000,
+    "generated_loads_without_any": 200,
     "generated_failures_of_the_overtime": 200,
     "behind_a_sign_in_page": 2_000,
 }

@@ -164,6 +164,31 @@ fn a_load_that_sent_nothing_after_the_fault_goes_on_and_needs_no_new_login() {
 }
 
 #[test]
+#[ignore = "long: run with --ignored"]
+fn a_fault_that_covers_the_run_hides_no_load_that_never_works() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    sandbox.write("server.py", SERVER);
+    let text = r#"
+version = 1
+name = "covered"
+phases = { warmup = "0s", measure = "2s" }
+target.command = ["python3", "server.py", "{{ port }}", "{{ folder }}", "500"]
+load = [{ name = "works", rate = "10/s", request = "POST /" }, { name = "put", rate = "10/s", request = "PUT /a" }]
+fault = [{ name = "lag", kind = "slow", delay = "20ms", at = "0s", for = "2s" }]
+"#;
+    let done = sandbox.tally(&["run", &sandbox.write("covered.toml", text)]);
+    says(&done.expect_of_run(1), "no request shows that `put` works");
+
+    let allowed = format!("{text}expect = [{{ that = 'success_rate >= 0%', load = 'put' }}]");
+    sandbox
+        .tally(&["run", &sandbox.write("covered.toml", &allowed)])
+        .expect_of_run(0);
+}
+
+#[test]
 fn a_restart_does_not_hide_that_a_pause_wedged_the_service() {
     if !installed(&["python3"]) {
         return;

@@ -21,6 +21,7 @@ pub const AVAILABILITY: &str = CheckResult::AVAILABILITY;
 const LENGTHEN_MEASURE_PHASE: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
 const ALLOW_REQUESTS_AFTER_LOAD: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";
 const MOVE_FAULT: &str = "every load had ended before that fault: start it earlier, or lengthen a load";
+const EXPECT_STATUS: &str = "it never succeeded: check the causes of its errors. If they are intended, expect their status with a `check`, or `success_rate >= 0%` of that load";
 const STATE_DEADLINE: &str =
     "a one-way change has no deadline: expect a `time_to_recover` to require a recovery";
 const DELAY_RESTART: &str =
@@ -130,7 +131,9 @@ impl Availability {
     /// The id of a request that shows `outage`.
     fn witness(&self, outage: &JudgedOutage) -> Option<u64> {
         let failure = match outage.sign {
-            OutageSign::Failures(load) | OutageSign::DeclinedWrites(load) => self.last_failures.get(&load),
+            OutageSign::Failures(load) | OutageSign::DeclinedWrites(load) | OutageSign::NoSuccess(load) => {
+                self.last_failures.get(&load)
+            }
             OutageSign::Silence | OutageSign::IntermittentReads => self.last_failures.values().max(),
             OutageSign::Unreadable(write) => return Some(write),
             OutageSign::NoLoad => None,
@@ -146,6 +149,7 @@ impl Availability {
             OutageSign::Silence | OutageSign::Unreadable(_) => return CHECK_PATH,
             OutageSign::IntermittentReads => return ADD_READS,
             OutageSign::NoLoad => return MOVE_FAULT,
+            OutageSign::NoSuccess(_) => return EXPECT_STATUS,
         };
         // `None` is less than any time, so a denial without any failure counts too.
         let last_failure = self.last_failures.get(&load).map(|(due, _)| due);

@@ -63,6 +63,8 @@ pub enum OutageSign {
     DeclinedWrites(u16),
     /// Nothing was served any more, not even a read after the load.
     Silence,
+    /// That load has never had a success.
+    NoSuccess(u16),
     /// Nothing was sent after a fault, because all loads had ended before it.
     NoLoad,
     /// The read-back of the write with this id was given up for server errors.
@@ -187,13 +189,18 @@ impl Timeline {
         faults
     }
 
-    /// The groups of each load, the whole load first. A group that never succeeds has no outage that could end.
-    fn groups(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedGroup<'_>>)> + use<'_> {
+    /// The part of the measure phase before any fault excuses errors.
+    fn before_faults(&self, faults: &[FaultRecord]) -> Window {
         let begins = faults.iter().filter_map(|fault| Some(fault.excused()?.from));
-        let before_faults = Window {
+        Window {
             from: self.promises.measure.from,
             to: begins.min().unwrap_or(0),
-        };
+        }
+    }
+
+    /// The groups of each load, the whole load first. A group that never succeeds has no outage that could end.
+    fn groups(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedGroup<'_>>)> + use<'_> {
+        let before_faults = self.before_faults(faults);
         let clients_move = !self.contract.shards.is_empty()
             || faults.iter().any(|fault| !fault.aftermath.retired.is_empty());
 

@@ -3,10 +3,11 @@
 //! A load answers for the faults that began before it was to end. After the last of them, it needs a success as a
 //! whole, on each node that is judged, and of each step that its iterations have to reach.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::detect::Symptom;
-use super::timeline::{RequestGroup, Timeline};
+use super::timeline::{RequestGroup, Slot, Timeline};
 use super::{Fault, JudgedGroup, JudgedOutage, OutageSign, SUCCESSES_AFTER_PROMPT_RECOVERY};
 use crate::outage::{Lapse, Outage};
 use crate::record::FaultRecord;
@@ -67,6 +68,27 @@ impl Timeline {
         (self.lacking_evidence(load, groups, faults, SUCCESSES_AFTER_PROMPT_RECOVERY)).is_some()
     }
 
+    /// The loads that have had no success at all, and no failure that counts against them either, because the faults excuse
+    /// every request. Each comes with the last of `faults`.
+    pub(super) fn unserved_loads(&self, faults: &[Fault], log: &[FaultRecord]) -> Vec<(u16, Fault)> {
+        let Some(&fault) = faults.last().filter(|_| self.supports_overtime()) else {
+            return Vec::new();
+        };
+        let quiet = self.before_faults(log);
+        let counts =
+            |slot: &Slot| slot.served > 0 || (slot.first_sent.0 >= quiet.from && slot.end.0 < quiet.to);
+        let is_unserved = |(load, groups): &(&u16, &BTreeMap<RequestGroup, Vec<Slot>>)| {
+            let promises = self.promises.of_load(**load);
+            let may_always_fail = promises.error_budget.or(promises.max_routine_errors) >= Some(1.0);
+            !may_always_fail && !groups[&RequestGroup::Whole].iter().any(counts)
+        };
+        self.loads
+            .iter()
+            .filter(is_unserved)
+            .map(|(load, _)| (*load, fault))
+            .collect()
+    }
+
     /// The outages that nothing rules out.
     pub(super) fn unseen_outages(&self, faults: &[Fault], log: &[FaultRecord]) -> Vec<JudgedOutage> {
         let mut found = Vec::new();
@@ -77,6 +99,11 @@ impl Timeline {
                 let name = self.describe(load, group.group);
                 found.push(unseen(name, OutageSign::Failures(load), fault, log));
             }
+        }
+
+        for (load, fault) in self.unserved_loads(faults, log) {
+            let name = self.describe(load, RequestGroup::Whole);
+            found.push(unseen(name, OutageSign::NoSuccess(load), fault, log));
         }
 
         // Only the reads after the load can show something about a fault that came after all loads.

@@ -59,12 +59,17 @@ impl Timeline {
                     })
             })
         };
+        let unserved = self
+            .unserved_loads(&all_faults, log)
+            .into_iter()
+            .filter(|_| overdue < PROOF_TIME);
         self.groups(log)
             .filter(|(load, groups)| {
                 groups.iter().any(|group| is_undecided(group, &groups[0]))
                     || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
+            .chain(unserved.map(|(load, _)| load))
             .collect()
     }
 

@@ -269,6 +269,37 @@ fn generated_loads_need_a_success_after_their_fault() {
     score.finish("loads that send little after their fault");
 }
 
+/// Each seed gives a fault that lasts for the whole measure phase, and so excuses every error in it. One load has never worked, beside
+/// a healthy one. In the twin, it works once the fault is over.
+#[test]
+fn generated_loads_without_any_success_do_not_pass_under_a_fault() {
+    let mut score = Score::default();
+    for seed in seeds(0..12) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let end = WARMUP + random.random_range(3_000..9_000);
+        let arrivals = pick(
+            random,
+            &[Arrivals::Constant, Arrivals::Poisson, Arrivals::Users(4)],
+        );
+        let expects = pick(random, &[Expects::Default, Expects::Nothing]);
+        let symptom = pick(
+            random,
+            &[Symptom::Status(500), Symptom::Status(404), Symptom::Reset],
+        );
+        for (is_broken, until) in [(true, FOREVER), (false, end)] {
+            let case = Case {
+                seed,
+                end,
+                faults: Vec::from_iter(Some(WARMUP..end)),
+                has_healthy_load: true,
+                ..plain(expects, arrivals, vec![Trouble::total(0..until, symptom)])
+            };
+            score.add(seed, is_broken, case.judge().exit());
+        }
+    }
+    score.finish("loads without any success");
+}
+
 #[test]
 fn a_timeout_counts_for_the_fault_that_it_met_first() {
     let case = Case {

@@ -120,6 +120,7 @@ impl Case {
                 };
                 done.cause = Some(Cause::Status);
                 done.status = Some(status.into());
+                done.timing.first_byte = done.timing.done;
                 done.failed_check = (self.expects == Expects::Check).then(|| "work".to_owned());
             }
             Some(silent) => {
