@@ -161,7 +161,7 @@ pub fn is_credential_field(name: &str) -> bool {
 /// one decides only what is masked, never what is sent.
 pub fn is_key_name(name: &str) -> bool {
     const KINDS_OF_KEY: &str = "access account admin api app application auth client consumer encryption function functions \
-        licence license master private secret service session shared signing subscription";
+        licence license master owner private secret service session shared signing subscription";
     const TOKENS_OF_DATA: &str =
         "cluster continuation cursor idempotency next page pagination request resume sync";
     let name = normalized_name(name);
@@ -235,6 +235,7 @@ mod tests {
                 .into_iter()
                 .any(is_credential_field)
         );
+        assert!(is_key_name("owner_key") && !is_key_name("sort_key"));
         assert!(!is_credential_field("page_token") && !ends_like_credential("TOKEN_TTL"));
     }
 }
