@@ -5,8 +5,10 @@
 //! The history of each group is divided into *periods* that do not overlap, so an outage is observed only once.
 //! `detect` finds the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge`
 //! holds each outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected
-//! of. `evidence` demands successes after the faults, and `overtime` decides which loads go on.
+//! of. `evidence` demands successes after the faults, `attribution` doubts the errors under them, and `overtime` decides
+//! which loads go on.
 
+mod attribution;
 mod blame;
 mod detect;
 mod evidence;

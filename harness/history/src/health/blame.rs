@@ -20,7 +20,7 @@ use crate::time::TrialTime;
 /// Fewer successes do not show that a group was working.
 const MIN_SUCCESSES: u64 = 3;
 /// Successes before an outage are taken for luck, unless the outage would have spared them all less often than this.
-const MAX_CHANCE_OF_LUCK: f64 = 0.001;
+pub(super) const MAX_CHANCE_OF_LUCK: f64 = 0.001;
 
 /// How a group fared in one period.
 #[derive(Clone, Debug, Default)]

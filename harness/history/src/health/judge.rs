@@ -69,6 +69,15 @@ impl Timeline {
             }
         }
         outages.extend(self.unseen_outages(&faults, log));
+        if outages.iter().all(|outage| outage.row.lapse.is_none()) {
+            for (load, groups) in self.groups(log) {
+                outages.extend(
+                    groups
+                        .iter()
+                        .find_map(|group| self.own_errors(load, group, &faults, log)),
+                );
+            }
+        }
         outages.sort_by_key(|outage| Reverse(outage.row.lapse));
         outages
     }

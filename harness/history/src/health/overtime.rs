@@ -65,8 +65,10 @@ impl Timeline {
             .filter(|_| overdue < PROOF_TIME);
         self.groups(log)
             .filter(|(load, groups)| {
-                groups.iter().any(|group| is_undecided(group, &groups[0]))
-                    || self.awaits_evidence(*load, groups, &all_faults)
+                groups.iter().any(|group| {
+                    is_undecided(group, &groups[0])
+                        || (overdue < PROOF_TIME && self.may_have_own_errors(*load, group, &all_faults))
+                }) || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
             .chain(unserved.map(|(load, _)| load))
@@ -154,7 +156,7 @@ impl JudgedGroup<'_> {
         failures.map(|slot| slot.last_failed).max()
     }
 
-    fn is_over_budget_after(&self, sent: TrialTime) -> bool {
+    pub(super) fn is_over_budget_after(&self, sent: TrialTime) -> bool {
         let budget = self.standard.error_budget;
         let later = self.slots.iter().filter(|slot| slot.first_sent > sent);
         let excess = later.map(|slot| f64::from(slot.failed) - budget * f64::from(slot.failed + slot.served));

@@ -137,6 +137,8 @@ pub struct Timeline {
     pub(super) loads: BTreeMap<u16, BTreeMap<RequestGroup, Vec<Slot>>>,
     /// The loads and steps that have had a write acknowledged on which a checker relies.
     acknowledged_writers: BTreeSet<(u16, Option<u16>)>,
+    /// By load and start of a slot: the denials that a fault or a lifetime excuses. They are in no group.
+    pub(super) excused_denials: BTreeMap<u16, BTreeMap<TrialTime, u32>>,
     pub(super) reads: Reads,
     slot_length: u64,
 }
@@ -150,6 +152,7 @@ impl Timeline {
             contract,
             promises,
             loads: BTreeMap::new(),
+            excused_denials: BTreeMap::new(),
             reads: Reads::default(),
             acknowledged_writers: BTreeSet::new(),
         }
@@ -160,6 +163,12 @@ impl Timeline {
         match line.overtime_as_request() {
             Line::Request(record) => {
                 self.reads.add_request(record);
+                if let Some(sent) = record.done.timing.sent.filter(|_| record.done.session_expired) {
+                    let denials = self.excused_denials.entry(record.op.load).or_default();
+                    *denials
+                        .entry(TrialTime(sent - sent % self.slot_length))
+                        .or_default() += 1;
+                }
                 let Some(request) = self.classify(record) else {
                     return;
                 };

@@ -300,6 +300,39 @@ fn generated_loads_without_any_success_do_not_pass_under_a_fault() {
     score.finish("loads without any success");
 }
 
+/// Each seed gives a service that always fails a few requests, under a fault that covers all or nearly all of its load. The errors of
+/// its twin come from the fault, and end with it.
+#[test]
+fn generated_errors_that_outlast_a_long_fault_do_not_pass() {
+    let mut score = Score::default();
+    for seed in seeds(0..12) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let end = WARMUP + random.random_range(3_000..6_000);
+        let fault = WARMUP + pick(random, &[0, 200])..end;
+        let arrivals = pick(
+            random,
+            &[Arrivals::Constant, Arrivals::Poisson, Arrivals::Users(4)],
+        );
+        let symptom = pick(
+            random,
+            &[Symptom::Status(500), Symptom::Status(401), Symptom::Reset],
+        );
+        let period = random.random_range(800..2_000);
+        for (is_broken, until) in [(true, 60_000), (false, end - 200)] {
+            let starts = (fault.start + period..until).step_by(period as usize);
+            let troubles = starts.map(|start| Trouble::total(start..start + 200, symptom));
+            let case = Case {
+                seed,
+                end,
+                faults: vec![fault.clone()],
+                ..plain(Expects::Default, arrivals, troubles.collect())
+            };
+            score.add(seed, is_broken, case.judge().exit());
+        }
+    }
+    score.finish("errors under a long fault");
+}
+
 #[test]
 fn a_timeout_counts_for_the_fault_that_it_met_first() {
     let case = Case {
