@@ -1,5 +1,7 @@
 //! Outages and recoveries in constructed loads.
 
+mod overtime;
+
 use std::ops::Range;
 
 use super::*;
@@ -403,107 +405,6 @@ fn recorded(requests: &[Request]) -> Timeline {
         timeline.add(Line::Request(&request.record()));
     }
     timeline
-}
-
-/// The requests of the first load, each with its step and its time in ms. All succeed at once.
-fn served(requests: impl IntoIterator<Item = (u16, u64)>) -> Vec<Request> {
-    let request = |(step, due): (u16, u64)| Request {
-        load: 0,
-        step: Some(step),
-        node: None,
-        is_cut_off: false,
-        due: due * MILLISECOND,
-        end: (due + 1) * MILLISECOND,
-        served: true,
-    };
-    requests.into_iter().map(request).collect()
-}
-
-#[test]
-fn a_load_goes_on_until_each_required_step_has_worked_after_the_fault() {
-    let faults = explained(&[(6_000, 7_000)], &[]);
-    let before = [(0, 0), (1, 20), (0, 5_000)];
-    for (after, required, is_open, passes) in [
-        (vec![], vec![], true, false),
-        // A success during a restart may come from the old process.
-        (vec![(0, 6_100), (1, 6_200)], vec![0, 1], true, false),
-        (vec![(1, 8_000), (1, 8_100), (1, 8_200)], vec![0, 1], true, false),
-        // The first step is optional, or a login.
-        (vec![(1, 8_000), (1, 8_100), (1, 8_200)], vec![1], false, true),
-        (vec![(0, 8_000), (1, 8_100)], vec![0, 1], true, true),
-        (vec![(0, 8_000), (1, 8_100), (0, 8_200)], vec![0, 1], false, true),
-    ] {
-        let mut timeline = recorded(&served(before.into_iter().chain(after.clone())));
-        timeline.contract.loads[0].required_steps = required;
-        assert_eq!(
-            !timeline.undecided_loads(&faults, 0).is_empty(),
-            is_open,
-            "{after:?}"
-        );
-        assert_eq!(timeline.outages(&faults).is_empty(), passes, "{after:?}");
-    }
-}
-
-#[test]
-fn a_load_that_was_to_end_before_the_fault_stays_over_and_proves_nothing() {
-    let faults = explained(&[(6_000, 7_000)], &[]);
-    // It ends by its stages, or with the last of its iterations.
-    for end in [Some(3_000 * MILLISECOND), None] {
-        let mut timeline = recorded(&served([(0, 0), (1, 2_000)]));
-        timeline.contract.loads[0].end = end;
-        assert!(timeline.undecided_loads(&faults, 0).is_empty());
-        let outages = timeline.outages(&faults);
-        assert_eq!(
-            (outages[0].sign, outages[0].row.lapse),
-            (OutageSign::NoLoad, Some(Lapse::Unobserved))
-        );
-
-        timeline.add_final_read(&served([(0, 10_000)])[0].record());
-        assert!(timeline.outages(&faults).is_empty());
-    }
-}
-
-#[test]
-fn the_requests_under_a_fault_that_lasts_as_long_as_the_load_are_its_evidence() {
-    for (kind, is_open) in [("delay", false), ("kill", true)] {
-        let mut faults = explained(&[(1_000, 10_000)], &[]);
-        kind.clone_into(&mut faults[0].kind);
-        let timeline = recorded(&load(0, 50, failing(0..0)));
-        assert_eq!(
-            !timeline.undecided_loads(&faults, 0).is_empty(),
-            is_open,
-            "{kind}"
-        );
-    }
-}
-
-#[test]
-fn a_load_goes_on_only_while_its_outage_is_open() {
-    for (healed, until, expected) in [
-        (3_000, 3_000, &[][..]),
-        (8_500, 8_500, &[]),
-        (9_500, 9_500, &[0]),
-        // The other load has sent nothing to the new process either.
-        (10_500, 10_000, &[0, 1]),
-        // It has worked for less time than it had failed without a fault.
-        (5_000, 8_000, &[0]),
-        // The deadline is 5 s after the fault.
-        (6_000, 10_000, &[0]),
-        (3_000, 10_000, &[]),
-    ] {
-        let requests = [load(0, 20, failing(2_000..until)), load(1, 20, failing(0..0))];
-        let faults = explained(&[(2_000, healed)], &requests);
-        let open = recorded(&requests.concat()).undecided_loads(&faults, 0);
-        assert_eq!(open, expected, "{healed} {until}");
-    }
-}
-
-#[test]
-fn a_restart_that_outlasts_the_load_needs_a_success_after_it() {
-    let requests = [load(0, 50, failing(8_000..10_000))];
-    let faults = explained(&[(2_000, 3_000), (8_000, 10_500)], &requests);
-    let outages = recorded(&requests[0]).outages(&faults);
-    assert_eq!(outages[0].row.lapse, Some(Lapse::Unobserved));
 }
 
 #[test]
