@@ -175,6 +175,21 @@ pub fn is_key_name(name: &str) -> bool {
         || is_csrf_token_name(&name)
 }
 
+/// Whether a name has `key` as its last word, and no word before that makes it a key of data. Services name the keys that they issue
+/// freely: `edit_key`, `recoveryKey`, `X-Stream-Key`.
+pub(crate) fn may_name_issued_key(name: &str) -> bool {
+    const KEYS_OF_DATA: &str = "blob bucket cache continuation dedup deduplication document entity evaluated external file foreign \
+        group hash id idempotency index issue item message next object page parent partition primary project public range record \
+        routing row s3 shard sort start storage surrogate unique websocket";
+    let endings = ["_key", "-key", "Key", "_KEY", "-KEY"];
+    let qualifier = endings.iter().find_map(|ending| name.strip_suffix(ending));
+    qualifier.map(normalized_name).is_some_and(|qualifier| {
+        // `paid_key` does not end in the word `id`.
+        let is_data = |word: &str| qualifier == word || word.len() > 3 && qualifier.ends_with(word);
+        !qualifier.is_empty() && !KEYS_OF_DATA.split_whitespace().any(is_data)
+    })
+}
+
 /// Whether a name is that of a token against cross-site request forgery. The last three are those of DokuWiki, Moodle and Magento.
 pub fn is_csrf_token_name(name: &str) -> bool {
     let name = normalized_name(name);

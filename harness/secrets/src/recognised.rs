@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use crate::automaton::{automaton, caseless_automaton};
 use crate::conceal::is_credential;
 use crate::forms::{is_distinctive, token_after_scheme};
-use crate::names::{is_credential_field, is_key_name};
+use crate::names::{is_credential_field, is_key_name, may_name_issued_key};
 use crate::scan::{SYNTAX_CUES, is_name_char, scan, value_named};
 use crate::shape::looks_generated;
 use crate::tokens::{ISSUER_PREFIXES, JWT_PREFIX};
@@ -73,7 +73,7 @@ pub fn has_credential(text: &str) -> bool {
 
 /// The tokens of pages and cursors are left out, because they would crowd out the credentials.
 fn is_issuing_name(name: &str) -> bool {
-    is_credential_field(name) || is_key_name(name)
+    is_credential_field(name) || is_key_name(name) || may_name_issued_key(name)
 }
 
 /// The place of each name in `text` that ends like that of an issued credential.
@@ -187,6 +187,19 @@ mod tests {
                 "",
             );
             assert_eq!(quote(&token, 200), "***", "{name}");
+        }
+    }
+
+    #[test]
+    fn an_issued_key_is_masked_unless_its_name_is_that_of_data() {
+        let credentials = "edit_key deleteKey X-Stream-Key RECOVERY_KEY paid_key";
+        let data = "key Key _key monkey sort_key objectKey Idempotency-Key LastEvaluatedKey";
+        for (names, is_masked) in [(credentials, true), (data, false)] {
+            for (number, name) in names.split(' ').enumerate() {
+                let value = format!("r{number}Vq8{is_masked}Zx{number}m3");
+                learn_named(serde_json::json!({ name: value }).to_string().as_bytes(), "");
+                assert_eq!(quote(&value, 200) == "***", is_masked, "{name}");
+            }
         }
     }
 
