@@ -252,7 +252,7 @@ fn a_model_goes_to_its_shard_and_is_not_tested_by_a_fault_on_another() {
             .collect::<Vec<_>>()
             .join(" ");
         assert!(
-            said.contains("a shard that had no key") && !said.contains("connection refused"),
+            said.contains("a shard that had no key") && !said.contains("connection not accepted"),
             "{said}"
         );
     }

@@ -79,7 +79,7 @@ impl Cause {
             Self::Check => "failed check",
             Self::Timeout => "timeout",
             Self::Reset => "connection reset",
-            Self::Refused => "connection refused",
+            Self::Refused => "connection not accepted",
             Self::Tls => "TLS error",
             Self::NoConnection => "no free connection",
             Self::Undecided => "could not be evaluated",

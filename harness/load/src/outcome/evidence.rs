@@ -16,7 +16,10 @@ pub(super) fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
             Cause::Reset,
             "the connection was closed before a complete response",
         ),
-        Some(Failure::Refused) => (Cause::Refused, "the connection was refused"),
+        Some(Failure::Refused) => (
+            Cause::Refused,
+            "the connection was refused, or not accepted in time",
+        ),
         Some(Failure::Tls) => (Cause::Tls, "the TLS handshake failed"),
         Some(Failure::Malformed) => (Cause::Undecided, "the response cannot be decoded"),
         Some(Failure::TooLarge) => (Cause::Undecided, "the response is larger than `max_response`"),
