@@ -38,8 +38,9 @@ const MAX_NOISE_DURATION: Duration = Duration::from_millis(250);
 const SHORTEST_STREAK: Duration = Duration::from_secs(1);
 /// How long a service has to be watched before its state counts as lasting.
 pub const SETTLING_TIME: Duration = Duration::from_secs(2);
-/// How many requests have to succeed after a fault that no outage outlasted.
-const SUCCESSES_AFTER_PROMPT_RECOVERY: u64 = 5;
+/// How many successes in a row are no luck. A service that fails half of its requests has such a streak once in a million
+/// times, and one that fails a fifth once in 87.
+const CONVINCING_SUCCESSES: u64 = 20;
 
 /// An outage, with what a checker needs to give advice and evidence.
 #[derive(Clone, Debug)]

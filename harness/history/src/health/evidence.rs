@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::detect::Symptom;
 use super::timeline::{RequestGroup, Slot, Timeline};
-use super::{Fault, JudgedGroup, JudgedOutage, OutageSign, SUCCESSES_AFTER_PROMPT_RECOVERY};
+use super::{CONVINCING_SUCCESSES, Fault, JudgedGroup, JudgedOutage, OutageSign};
 use crate::outage::{Lapse, Outage};
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
@@ -29,43 +29,54 @@ impl Timeline {
         (planned.map(TrialTime)).or_else(|| whole.slots.iter().map(|slot| slot.end).max())
     }
 
-    /// The last fault that `load` answers for, and the first of its `groups` that has no success after that. The load as
-    /// a whole needs as many successes as it had before, up to `wanted`.
+    /// The last fault that `load` answers for, and when the load was to end.
+    fn last_fault(
+        &self,
+        load: u16,
+        groups: &[JudgedGroup<'_>],
+        faults: &[Fault],
+    ) -> Option<(Fault, TrialTime)> {
+        let end = self.load_end(load, &groups[0])?;
+        let met = faults.iter().filter(|fault| fault.begin < end);
+        Some((*met.max_by_key(|fault| fault.evidence_from(end))?, end))
+    }
+
+    /// The last fault that `load` answers for, and the first of its `groups` that has no success after that.
     fn lacking_evidence<'a>(
         &self,
         load: u16,
         groups: &'a [JudgedGroup<'a>],
         faults: &[Fault],
-        wanted: u64,
     ) -> Option<(Fault, &'a JudgedGroup<'a>)> {
-        let (whole, contract) = (&groups[0], self.contract.loads.get(usize::from(load))?);
-        let end = self.load_end(load, whole)?;
-        let met = faults.iter().filter(|fault| fault.begin < end);
-        let fault = *met.max_by_key(|fault| fault.evidence_from(end))?;
-
+        let contract = self.contract.loads.get(usize::from(load))?;
+        let (fault, end) = self.last_fault(load, groups, faults)?;
         let lacking = groups.iter().find(|group| {
-            let required = match group.group {
-                // Tally exceeds a stated number of iterations only if there is no evidence at all.
-                RequestGroup::Whole if contract.end.is_some() => {
-                    whole.failed_and_served(..fault.begin).1.clamp(1, wanted)
-                }
-                RequestGroup::Step(step) => contract.required_steps.contains(&step).into(),
-                RequestGroup::Whole | RequestGroup::Node(_) => 1,
+            let is_required = match group.group {
+                RequestGroup::Step(step) => contract.required_steps.contains(&step),
+                RequestGroup::Whole | RequestGroup::Node(_) => true,
             };
-            group.failed_and_served(fault.evidence_from(end)..).1 < required
+            is_required && group.failed_and_served(fault.evidence_from(end)..).1 == 0
         })?;
-
-        // An outage that goes on explains the lack, and is held to its own deadline.
-        let is_down = groups.iter().any(|group| {
-            let courses = group.courses(whole, faults, Symptom::Failed);
-            (courses.iter().rfind(|course| course.bad.is_some())).is_some_and(|last| last.recovered.is_none())
-        });
-        (!is_down).then_some((fault, lacking))
+        (!is_down(groups, faults)).then_some((fault, lacking))
     }
 
-    /// Whether `load` has to go on for evidence. That asks for more than the verdict does, since one success may be luck.
+    /// Whether `load` has to go on for evidence. That asks for more than the verdict does, since a few successes may be luck.
+    /// A sparse load needs only as many as it had requests, so it lasts at most about twice as long as planned.
     pub(super) fn awaits_evidence(&self, load: u16, groups: &[JudgedGroup<'_>], faults: &[Fault]) -> bool {
-        (self.lacking_evidence(load, groups, faults, SUCCESSES_AFTER_PROMPT_RECOVERY)).is_some()
+        // Tally exceeds a stated number of iterations only if there is no evidence at all.
+        let has_duration =
+            (self.contract.loads.get(usize::from(load))).is_some_and(|load| load.end.is_some());
+        let may_be_luck = |(fault, end): (Fault, TrialTime)| {
+            let whole = &groups[0];
+            let (failed, served) = whole.failed_and_served(..end);
+            let from = whole
+                .last_excused_error(fault)
+                .unwrap_or(fault.evidence_from(end));
+            whole.failed_and_served(from..).1 < CONVINCING_SUCCESSES.min(failed + served)
+                && !is_down(groups, faults)
+        };
+        self.lacking_evidence(load, groups, faults).is_some()
+            || (has_duration && self.last_fault(load, groups, faults).is_some_and(may_be_luck))
     }
 
     /// The loads that have had no success at all, and no failure that counts against them either, because the faults excuse
@@ -95,7 +106,7 @@ impl Timeline {
         let mut last_end = None;
         for (load, groups) in self.groups(log) {
             last_end = last_end.max(self.load_end(load, &groups[0]));
-            if let Some((fault, group)) = self.lacking_evidence(load, &groups, faults, 1) {
+            if let Some((fault, group)) = self.lacking_evidence(load, &groups, faults) {
                 let name = self.describe(load, group.group);
                 found.push(unseen(name, OutageSign::Failures(load), fault, log));
             }
@@ -115,6 +126,30 @@ impl Timeline {
         found.extend(unseen_late_fault.map(of_service));
         found
     }
+}
+
+impl JudgedGroup<'_> {
+    /// When the last request was sent that failed between the end of `fault` and its deadline, if the time since that end is over
+    /// budget. Such errors count nowhere, and may be the first of many.
+    fn last_excused_error(&self, fault: Fault) -> Option<TrialTime> {
+        let failures = self
+            .slots
+            .iter()
+            .filter(|slot| slot.failed > 0)
+            .map(|slot| slot.last_failed);
+        let last = failures
+            .filter(|sent| (fault.end..fault.deadline).contains(sent))
+            .max();
+        last.filter(|_| self.is_over_budget_after(fault.end))
+    }
+}
+
+/// Whether one of the `groups` of a load is in an outage. That explains a lack of successes, and is held to its own deadline.
+fn is_down(groups: &[JudgedGroup<'_>], faults: &[Fault]) -> bool {
+    groups.iter().any(|group| {
+        let courses = group.courses(&groups[0], faults, Symptom::Failed);
+        (courses.iter().rfind(|course| course.bad.is_some())).is_some_and(|last| last.recovered.is_none())
+    })
 }
 
 /// The outage that the group with this `name` may have since `fault`.

@@ -10,22 +10,18 @@ use std::time::Duration;
 use super::blame::Course;
 use super::detect::SYMPTOMS;
 use super::timeline::{RequestGroup, Timeline};
-use super::{
-    JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK, SUCCESSES_AFTER_PROMPT_RECOVERY,
-};
+use super::{CONVINCING_SUCCESSES, JudgedGroup, MAX_NOISE_DURATION, Period, SETTLING_TIME, SHORTEST_STREAK};
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
 /// How many nanoseconds the overtime may last beyond the deadline. Only failures after the deadline prove that it was missed.
 pub const PROOF_TIME: u64 = 5_000_000_000;
-/// Replaces [`PROOF_TIME`] for a load that fails after the deadline, but sends too few requests in that time to rule
-/// out chance.
+/// Replaces [`PROOF_TIME`] for a load that sends too few requests in that time to rule out chance.
 pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
 /// This many requests suffice to prove that a service fails half of them, if it failed none of 25 before the fault.
 const PROOF_REQUESTS: u64 = 150;
-/// How many requests have to succeed after an outage that outlasted its fault. A service that fails half of its
-/// requests has such a streak once in a million times.
-const SUCCESSES_AFTER_LATE_RECOVERY: u64 = 20;
+/// How many requests have to succeed after an outage that ended with its fault.
+const SUCCESSES_AFTER_PROMPT_RECOVERY: u64 = 5;
 
 impl Timeline {
     /// Whether its loads can go on. Those of a plug-in, which has no contract, cannot.
@@ -46,6 +42,10 @@ impl Timeline {
         let faults = &all_faults[(0..all_faults.len()).rfind(is_fresh_start).unwrap_or(0)..];
 
         let load_end = TrialTime(self.promises.measure.to);
+        let has_time = |group: &JudgedGroup<'_>, load: &JudgedGroup<'_>, deadline: TrialTime| {
+            overdue < PROOF_TIME || group.needs_more_requests(load, deadline)
+        };
+        let last_deadline = all_faults.iter().map(|fault| fault.deadline).max();
         let is_undecided = |group: &JudgedGroup<'_>, load: &JudgedGroup<'_>| {
             SYMPTOMS.into_iter().any(|symptom| {
                 let courses = group.courses(load, faults, symptom);
@@ -54,7 +54,7 @@ impl Timeline {
                     .rfind(|course| course.bad.is_some())
                     .is_some_and(|course| {
                         self.owes_recovery(&course.period)
-                            && (overdue < PROOF_TIME || group.needs_more_requests(course.doubted_until()))
+                            && has_time(group, load, course.doubted_until())
                             && group.is_undecided(load, course, load_end)
                     })
             })
@@ -67,7 +67,8 @@ impl Timeline {
             .filter(|(load, groups)| {
                 groups.iter().any(|group| {
                     is_undecided(group, &groups[0])
-                        || (overdue < PROOF_TIME && self.may_have_own_errors(*load, group, &all_faults))
+                        || (last_deadline.is_some_and(|deadline| has_time(group, &groups[0], deadline))
+                            && self.may_have_own_errors(*load, group, &all_faults))
                 }) || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
@@ -109,7 +110,7 @@ impl JudgedGroup<'_> {
         let required_successes = if course.lasted().is_zero() {
             SUCCESSES_AFTER_PROMPT_RECOVERY
         } else {
-            SUCCESSES_AFTER_LATE_RECOVERY
+            CONVINCING_SUCCESSES
         };
         successes < required_successes
             || observed_until < load.required_streak_end(course, recovered, load_end)
@@ -138,11 +139,13 @@ impl JudgedGroup<'_> {
         streak_end
     }
 
-    /// Whether it has failed since the deadline, among too few requests to decide.
-    fn needs_more_requests(&self, deadline: TrialTime) -> bool {
+    /// Whether the requests since the deadline are too few to decide: to prove that the group fails, or that its `load` works.
+    fn needs_more_requests(&self, load: &Self, deadline: TrialTime) -> bool {
         let (failed, served) = self.failed_and_served(deadline..);
         let mut later = self.slots.iter().filter(|slot| slot.first_sent >= deadline);
-        failed + served < PROOF_REQUESTS && later.any(|slot| slot.has_service_failure)
+        let may_be_luck =
+            failed == 0 && (1..CONVINCING_SUCCESSES).contains(&load.failed_and_served(deadline..).1);
+        may_be_luck || (failed + served < PROOF_REQUESTS && later.any(|slot| slot.has_service_failure))
     }
 
     /// When its last failure was sent, if more requests of the overtime failed beyond the deadline than its budget allows. No

@@ -24,11 +24,21 @@ fn a_load_goes_on_until_each_required_step_has_worked_after_the_fault() {
         (vec![], vec![], true, false),
         // A success during a restart may come from the old process.
         (vec![(0, 6_100), (1, 6_200)], vec![0, 1], true, false),
-        (vec![(1, 8_000), (1, 8_100), (1, 8_200)], vec![0, 1], true, false),
+        (
+            vec![(1, 10_000), (1, 10_100), (1, 10_200)],
+            vec![0, 1],
+            true,
+            false,
+        ),
         // The first step is optional, or a login.
-        (vec![(1, 8_000), (1, 8_100), (1, 8_200)], vec![1], false, true),
-        (vec![(0, 8_000), (1, 8_100)], vec![0, 1], true, true),
-        (vec![(0, 8_000), (1, 8_100), (0, 8_200)], vec![0, 1], false, true),
+        (vec![(1, 10_000), (1, 10_100), (1, 10_200)], vec![1], false, true),
+        (vec![(0, 10_000), (1, 10_100)], vec![0, 1], true, true),
+        (
+            vec![(0, 10_000), (1, 10_100), (0, 10_200)],
+            vec![0, 1],
+            false,
+            true,
+        ),
     ] {
         let mut timeline = recorded(&served(before.into_iter().chain(after.clone())));
         timeline.contract.loads[0].required_steps = required;
@@ -123,5 +133,43 @@ fn errors_under_a_long_fault_have_to_be_seen_to_end() {
         }
         assert!(timeline.undecided_loads(&faults, 0).is_empty());
         assert!(timeline.outages(&faults).is_empty());
+    }
+}
+
+#[test]
+fn a_load_goes_on_until_its_successes_after_the_fault_are_no_luck() {
+    let faults = explained(&[(6_000, 7_000)], &[]);
+    // The load ends at 10 s, so some of the requests after the fault are overtime.
+    for (before, after, is_open) in [(50, 19, true), (50, 20, false), (8, 11, true), (8, 12, false)] {
+        let times = (0..before).chain(96..96 + after);
+        let timeline = recorded(&served(times.map(|tenths| (0, 100 * tenths))));
+        let open = timeline.undecided_loads(&faults, 0);
+        assert_eq!(!open.is_empty(), is_open, "{before} {after}");
+    }
+}
+
+#[test]
+fn a_load_goes_on_after_a_single_error_that_its_fault_excuses() {
+    let faults = explained(&[(8_000, 9_000)], &[]);
+    for (failure, is_open) in [(9_300, false), (9_900, true)] {
+        let timeline = recorded(&load(0, 20, |due| (due + 2, due != failure)));
+        let open = timeline.undecided_loads(&faults, 0);
+        assert_eq!(!open.is_empty(), is_open, "{failure}");
+    }
+}
+
+#[test]
+fn a_sparse_load_gets_the_time_to_show_that_its_errors_have_ended() {
+    let mut faults = explained(&[(0, 10_000)], &[]);
+    "slow".clone_into(&mut faults[0].kind);
+    let under_fault = load(0, 500, |due| (due + 2, ![3_000, 7_000].contains(&due)));
+    // The deadline is at 15 s.
+    for (seconds, is_open) in [(10..21, true), (10..36, false)] {
+        let mut timeline = recorded(&under_fault);
+        for request in served(seconds.map(|second| (0, 1_000 * second))) {
+            timeline.add(Line::Request(&request.record()));
+        }
+        let open = timeline.undecided_loads(&faults, PROOF_TIME);
+        assert_eq!(!open.is_empty(), is_open);
     }
 }

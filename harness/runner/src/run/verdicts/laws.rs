@@ -8,6 +8,7 @@
 
 mod case;
 mod errors;
+mod evidence;
 mod overlap;
 mod overtime;
 mod record;
