@@ -32,6 +32,7 @@ SEEDS = {
     "generated_apis_are_not_accused_when_a_new_login": 2_000,
     "ends_among_the_reads": 2_000,
     "generated_faults_anywhere": 3_000,
+    "whose_reads_keep_missing": 1_000,
     "generated_slow_services": 1_000,
     "generated_scattered_errors": 1_000,
     "generated_hangs": 1_000,

@@ -25,6 +25,8 @@ pub(super) struct Row {
     pub(super) is_shown: bool,
     /// The reply passes the check, but has none of the item's marks.
     pub(super) is_foreign: bool,
+    /// The reply has neither the value that the check wants nor a mark: it shows another item, or this one damaged.
+    pub(super) is_unidentified: bool,
     /// Empty if the item is not shown, or is sought in a listing.
     pub(super) clauses: Vec<Clause>,
     /// Whether the reply has each mark of the claim's write.
@@ -38,6 +40,7 @@ impl Row {
         why: String::new(),
         is_shown: false,
         is_foreign: false,
+        is_unidentified: false,
         clauses: Vec::new(),
         marks: Vec::new(),
     };
@@ -301,6 +304,7 @@ impl<'a> Claims<'a> {
             let why = if passes { String::new() } else { why + ", and " };
             return Row {
                 is_foreign: passes,
+                is_unidentified: found == Found::Changed,
                 ..absent(
                     Found::Gone,
                     why + "the reply has no value that only this write sent",
@@ -353,6 +357,7 @@ impl<'a> Claims<'a> {
             why,
             is_shown: true,
             is_foreign: false,
+            is_unidentified: false,
             clauses,
             marks,
         }

@@ -1,4 +1,4 @@
-//! Notices a read that gets another write's item.
+//! Notices a read that gets another write's item, or a value that nobody wrote.
 //!
 //! A write that is missed and then found is taken to be late. But a delay shows an earlier state of the same item, and never
 //! a mark of another: that is a cache with the wrong key, or replies that are mixed up. Only where ids are reused can a lagging
@@ -16,6 +16,7 @@ use tally_trial::TrialError;
 use super::evidence::Evidence;
 use super::{Pass, Reader, Subject, Writes};
 use crate::outcome::decoded;
+use crate::requests::ReadBackCheck;
 
 /// The most different replies that are kept, and the most bytes of each.
 const MAX_REPLIES: usize = 64;
@@ -38,14 +39,33 @@ impl Subject<'_> {
     }
 }
 
+/// Whether the replies to `check` also change with the writes of other items.
+fn may_show_others(check: &ReadBackCheck) -> bool {
+    check.may_be_search || check.writes_may_share_item || check.reads_many_items()
+}
+
+/// Why a write that had another value before its own is not merely late. None if the file or the rehearsal says that writes take
+/// time: the value may then be a stage on the way, such as `pending`.
+pub(super) fn passing_value_doubt(check: &ReadBackCheck) -> Option<Doubt> {
+    let is_prompt = !check.states_within && check.rehearsed_delay().is_zero();
+    (is_prompt && !may_show_others(check)).then(|| {
+        Doubt::new(
+            format!(
+                "the check `{}` read a different value or count before it found the right one, which a delay alone does not explain",
+                check.name
+            ),
+            "look for a cache or a proxy that damages replies; if items pass through such a state, set `within`",
+        )
+    })
+}
+
 impl Strangers {
     /// Notes a reply that missed the write with this index.
     pub(super) fn note(&mut self, subject: &Subject<'_>, write: u32, exchange: &Exchange) {
         let check = subject.check;
         let is_success =
             (exchange.response.as_ref()).is_some_and(|reply| check.request.status(reply).is_success());
-        let may_show_others = check.may_be_search || check.writes_may_share_item || check.reads_many_items();
-        if !is_success || may_show_others || self.0.len() == MAX_REPLIES {
+        if !is_success || may_show_others(check) || self.0.len() == MAX_REPLIES {
             return;
         }
         let text = decoded(check, exchange, |view| {

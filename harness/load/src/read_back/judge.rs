@@ -7,6 +7,7 @@ use super::confirm::Proof;
 use super::control::{EmptyReply, demands_absence};
 use super::doubts::old_name_stays;
 use super::evidence::Evidence;
+use super::foreign::passing_value_doubt;
 use super::pending::Pending;
 use super::subject::Subject;
 use super::{Pass, Reader, familiar};
@@ -104,6 +105,12 @@ impl Reader<'_> {
         let proof =
             self.set_aside_if_unproven(pass, (subject, pending.write), exchange, (&evidence, &finding));
         self.track(pass, subject, pending, exchange, finding.found);
+        match finding.found {
+            Found::Changed | Found::Doubled => pending.has_shown_other_value = true,
+            Found::Gone => pending.has_shown_other_value |= is_absent && evidence.own_row().is_unidentified,
+            Found::Kept if pending.has_shown_other_value => self.note_doubt(passing_value_doubt(pass.check)),
+            Found::Kept | Found::Unknown => {}
+        }
         // A rename promises two things. The new name has been found, and the old one must be gone.
         let is_settled =
             finding.found == Found::Kept && matches!(proof, Proof::Full) && !pending.needs_follow_up;

@@ -20,7 +20,7 @@ use crate::transport::Pace;
 /// The most writes whose read-back is open at once. A debug build is too slow to reach many, so its batches are small.
 const MAX_OPEN_WRITES: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
 /// The most misses of a round that are kept until it shows whether their sessions had expired. The others are only read again.
-const MAX_DOUBTED_MISSES: usize = 256;
+pub(super) const MAX_DOUBTED_MISSES: usize = 256;
 /// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
 const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
 

@@ -14,6 +14,7 @@ use tally_trial::TrialError;
 use super::evidence::Evidence;
 use super::judge::objection;
 use super::pending::Pending;
+use super::settle::MAX_DOUBTED_MISSES;
 use super::{Pace, Pass, Reader, Round, Writes, familiar};
 use crate::outcome::describe;
 use crate::scenario::read_back as scenario;
@@ -59,22 +60,32 @@ impl Reader<'_> {
 
     /// Reads `writes` until one is missed, and returns that reply in words.
     fn first_miss(&self, pass: &Pass<'_>, writes: &[u32]) -> Result<Option<String>, TrialError> {
-        let miss = RefCell::new(None);
+        let (miss, doubted) = (RefCell::new(None), RefCell::new(Vec::new()));
         let note = |write: u32, exchange: &Exchange| {
             let subject = self.subject(pass.check, write);
             let evidence = Evidence::new(&subject, exchange, pass.empty_reply.missing());
             let found = evidence.judge().found;
             let is_absent = found != Found::Unknown && !evidence.holds_for_any();
-            let is_explained = objection(pass, &subject, exchange, found, is_absent).is_some()
-                || (is_absent && familiar::strange_field(pass.check, exchange).is_some());
-            if found.is_miss() && !is_explained {
+            let is_doubted = objection(pass, &subject, exchange, found, is_absent).is_some();
+            if !found.is_miss() || (is_absent && familiar::strange_field(pass.check, exchange).is_some()) {
+                return miss.borrow().is_some();
+            }
+            if !is_doubted {
                 let reply = || tally_secrets::mask(&describe(exchange, &pass.check.request)).into_owned();
                 let reply = scenario::with_credentials_masked(self.loads, subject.write.position, reply);
                 miss.borrow_mut().get_or_insert(reply);
+            } else if doubted.borrow().len() < MAX_DOUBTED_MISSES {
+                doubted.borrow_mut().push((write, exchange.clone()));
             }
             miss.borrow().is_some()
         };
         self.read_once_until(pass, writes, note)?;
+        // A miss counts after all if the same session has found other items since.
+        for (write, exchange) in doubted.take() {
+            if self.subject(pass.check, write).was_session_valid(&exchange) && note(write, &exchange) {
+                break;
+            }
+        }
         Ok(miss.into_inner())
     }
 

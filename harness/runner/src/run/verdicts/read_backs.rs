@@ -61,6 +61,8 @@ enum Subject {
     HasEmptyReplica(u32),
     /// One read in so many returns the value of another item.
     MixesUp(u32),
+    /// A single read returns a value that nobody wrote.
+    GarblesOnce,
     /// It keeps every write, but reads that overlap get the reply to a later one.
     CrossesReplies {
         answers_lone_reads: bool,
@@ -147,6 +149,7 @@ struct Store {
     middle: u64,
     now: Cell<u64>,
     random: RefCell<ChaCha8Rng>,
+    has_garbled: Cell<bool>,
     /// By key: the time, node and number of each write. The number is its value.
     writes: RefCell<BTreeMap<u64, Vec<(u64, u16, u64)>>>,
 }
@@ -159,6 +162,7 @@ impl Store {
             middle: millis / 2 * MILLISECOND,
             now: Cell::new(0),
             random: RefCell::new(ChaCha8Rng::seed_from_u64(seed)),
+            has_garbled: Cell::new(false),
             writes: RefCell::default(),
         }
     }
@@ -190,6 +194,9 @@ impl Store {
             (Subject::GrantsEverything, _) => Some(1 << 40),
             (Subject::HasEmptyReplica(reads), _) if self.random.borrow_mut().random_ratio(1, reads) => None,
             (Subject::MixesUp(reads), [_, ..]) if self.random.borrow_mut().random_ratio(1, reads) => {
+                Some(1 << 40)
+            }
+            (Subject::GarblesOnce, [_, ..]) if key < 1 << 30 && !self.has_garbled.replace(true) => {
                 Some(1 << 40)
             }
             // Every second write is overtaken by the one before it, or by a second copy of that.
@@ -439,6 +446,23 @@ fn reads_that_sometimes_miss_are_not_taken_for_lateness() {
                 );
                 assert_ne!(exit, Exit::Pass, "{subject:?} {form:?} {seed}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_value_that_nobody_wrote_is_taken_for_lateness_only_if_the_file_allows_a_delay() {
+    let subject = Subject::GarblesOnce;
+    for form in [Form::Value, Form::Captured, Form::AnyNode, Form::AllNodes] {
+        for (within, expected) in [("", Exit::Inconclusive), ("within = '2s'\n", Exit::Pass)] {
+            let text = (form.text(subject, 20, 1_000, 1))
+                .replace("when = 'after'\n", &format!("when = 'after'\n{within}"));
+            let exit = verdict(
+                tally_faults::format(),
+                &text,
+                &Store::new(form, subject, 1_000, 1),
+            );
+            assert_eq!(exit, expected, "{form:?} {within}");
         }
     }
 }

@@ -108,6 +108,8 @@ pub(super) enum Defect {
     KeepsOldNames,
     /// After the load, the first read of every third item misses it.
     MissesOnce,
+    /// After the load, one read in so many finds nothing.
+    MissesSomeReads(u32),
     /// After the load, every read gets 500.
     FailsReads,
     /// The same for the items from before the crash.

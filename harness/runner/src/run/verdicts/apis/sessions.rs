@@ -1,10 +1,12 @@
 //! The laws on logins that end during the read-back.
 
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
 use tally_output::Exit;
 
-use super::case::{Case, Defect, Delay, Login, Read};
+use super::case::{Case, Defect, Delay, Login, Read, pick};
 use super::equivalence::draw_redirecting;
-use super::{Tally, run, seeds, verdict};
+use super::{Tally, plain, run, seeds, verdict};
 
 #[test]
 fn generated_apis_get_no_wrong_verdict_behind_a_sign_in_page() {
@@ -95,4 +97,30 @@ fn generated_apis_are_not_accused_when_a_new_login_ends_unannounced() {
         }
     });
     assert_eq!(accused.collect::<Vec<_>>(), [0_u64; 0]);
+}
+
+/// Each seed gives a service whose reads miss now and then for good. Whatever its logins do, that is no delay.
+#[test]
+fn generated_apis_whose_reads_keep_missing_do_not_pass_behind_a_login() {
+    let acquitted = seeds(0..24).filter(|seed| {
+        let random = &mut ChaCha8Rng::seed_from_u64(*seed);
+        let logins = [Login::Denies, Login::Hides, Login::Redirects(200)];
+        let reads = [Read::ById, Read::StatusOnly, Read::SearchByPost];
+        let case = Case {
+            seed: *seed,
+            login: Some(pick(random, &logins)),
+            read: pick(random, &reads),
+            defect: Some(Defect::MissesSomeReads(random.random_range(5..12))),
+            iterations: 24,
+            states_lifetime: random.random(),
+            prefers_steps: true,
+            ..plain()
+        };
+        let passes = verdict(&run(&case).0) == Exit::Pass;
+        if passes {
+            println!("{case:?}");
+        }
+        passes
+    });
+    assert_eq!(acquitted.collect::<Vec<_>>(), [0_u64; 0]);
 }

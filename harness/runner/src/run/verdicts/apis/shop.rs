@@ -327,6 +327,14 @@ impl<'a> Shop<'a> {
                 return self.read(&[], route, key, state.now);
             }
         }
+        if let Some(Defect::MissesSomeReads(every)) = case.defect
+            && is_read
+            && state.crashed.is_some()
+            && !state.is_under_load
+            && state.requests.is_multiple_of(every)
+        {
+            return self.read(&[], route, key, state.now);
+        }
         if is_read || route == "job" {
             let is_loading = case.is_slow_to_load && state.crashed.is_some_and(|at| state.now < at + LOADING);
             let first = if is_loading { state.old_items } else { 0 };
