@@ -16,7 +16,6 @@ use tally_trial::TrialError;
 use super::evidence::Evidence;
 use super::{Pass, Reader, Subject, Writes};
 use crate::outcome::decoded;
-use crate::requests::ReadBackCheck;
 
 /// The most different replies that are kept, and the most bytes of each.
 const MAX_REPLIES: usize = 64;
@@ -39,16 +38,14 @@ impl Subject<'_> {
     }
 }
 
-/// Whether the replies to `check` also change with the writes of other items.
-fn may_show_others(check: &ReadBackCheck) -> bool {
-    check.may_be_search || check.writes_may_share_item || check.reads_many_items()
-}
-
 /// Why a write that had another value before its own is not merely late. None if the file or the rehearsal says that writes take
 /// time: the value may then be a stage on the way, such as `pending`.
-pub(super) fn passing_value_doubt(check: &ReadBackCheck) -> Option<Doubt> {
+pub(super) fn passing_value_doubt(subject: &Subject<'_>) -> Option<Doubt> {
+    let check = subject.check;
+    // There, the other value may be that of an earlier write.
+    let is_shared = check.reads_many_items() || (check.writes_may_share_item && subject.scenario.is_none());
     let is_prompt = !check.states_within && check.rehearsed_delay().is_zero();
-    (is_prompt && !may_show_others(check)).then(|| {
+    (is_prompt && !is_shared).then(|| {
         Doubt::new(
             format!(
                 "the check `{}` read a different value or count before it found the right one, which a delay alone does not explain",
@@ -65,7 +62,8 @@ impl Strangers {
         let check = subject.check;
         let is_success =
             (exchange.response.as_ref()).is_some_and(|reply| check.request.status(reply).is_success());
-        if !is_success || may_show_others(check) || self.0.len() == MAX_REPLIES {
+        let may_show_others = check.may_be_search || check.writes_may_share_item || check.reads_many_items();
+        if !is_success || may_show_others || self.0.len() == MAX_REPLIES {
             return;
         }
         let text = decoded(check, exchange, |view| {

@@ -108,7 +108,7 @@ impl Reader<'_> {
         match finding.found {
             Found::Changed | Found::Doubled => pending.has_shown_other_value = true,
             Found::Gone => pending.has_shown_other_value |= is_absent && evidence.own_row().is_unidentified,
-            Found::Kept if pending.has_shown_other_value => self.note_doubt(passing_value_doubt(pass.check)),
+            Found::Kept if pending.has_shown_other_value => self.note_doubt(passing_value_doubt(subject)),
             Found::Kept | Found::Unknown => {}
         }
         // A rename promises two things. The new name has been found, and the old one must be gone.
