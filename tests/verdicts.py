@@ -39,6 +39,7 @@ SEEDS = {
     "generated_loads_need_a_success": 1_000,
     "generated_loads_without_any": 200,
     "generated_errors_that_outlast": 200,
+    "generated_sparse_errors": 200,
     "generated_failures_of_the_overtime": 200,
     "behind_a_sign_in_page": 2_000,
 }

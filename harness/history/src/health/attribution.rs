@@ -2,7 +2,7 @@
 //!
 //! Such errors count in no default expectation, and may be too scattered for an outage. They are the faults' only if so
 //! many requests succeed outside the faults that their share cannot have gone on. Otherwise the load continues beyond
-//! the deadline, and has to keep its budget there.
+//! the deadline. Whatever took it there, it has to keep its budget.
 
 use std::time::Duration;
 
@@ -62,6 +62,15 @@ impl Timeline {
         (served / (failed + served)).powf(evidence) > MAX_CHANCE_OF_LUCK
     }
 
+    /// Whether more requests of the overtime failed beyond the `deadline` than the budget allows. No expectation counts them, so they
+    /// prevent a pass even if they are too few for an outage.
+    pub(super) fn fails_in_overtime(&self, group: &JudgedGroup<'_>, deadline: TrialTime) -> bool {
+        let load_end = TrialTime(self.promises.measure.to);
+        self.supports_overtime()
+            && group.is_over_budget_after(deadline)
+            && group.is_over_budget_after(deadline.max(load_end))
+    }
+
     /// The errors of `group` that may be its own, unless it was seen to keep its budget beyond the deadline.
     pub(super) fn own_errors(
         &self,
@@ -73,7 +82,9 @@ impl Timeline {
         let fault = faults.iter().max_by_key(|fault| fault.deadline)?;
         let (failed, served) = group.failed_and_served(fault.deadline..);
         let has_kept_budget = served > 0 && !group.is_over_budget_after(fault.deadline);
-        if has_kept_budget || !self.may_have_own_errors(load, group, faults) {
+        let is_doubted =
+            self.fails_in_overtime(group, fault.deadline) || self.may_have_own_errors(load, group, faults);
+        if has_kept_budget || !is_doubted {
             return None;
         }
         let (name, cause) = (self.describe(load, group.group), &log[fault.index].name);
@@ -87,7 +98,7 @@ impl Timeline {
             (
                 Lapse::Suspected,
                 format!(
-                    "{name} had errors under `{cause}`, and still failed {failed} of {all} requests beyond its deadline"
+                    "{name} failed {failed} of {all} requests beyond the deadline of `{cause}`, too few to rule out chance"
                 ),
             )
         };

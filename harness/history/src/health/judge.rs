@@ -146,13 +146,6 @@ impl Timeline {
             }
         };
         let lasted = self.judge(&mut row, group, courses, clock, log);
-        let load_end = TrialTime(self.promises.measure.to);
-        if row.lapse.is_none()
-            && let Some(last_failure) = group.last_excess_in_overtime(courses.last()?, load_end)
-        {
-            (row.lapse, row.last_failure, row.recovered) = (Some(Lapse::Suspected), last_failure, None);
-            (row.failed, row.served) = group.failed_and_served(began..=last_failure);
-        }
         let may_be_routine = group.standard.has_routine_errors
             && courses
                 .iter()
@@ -328,12 +321,14 @@ impl Timeline {
     ) -> Option<JudgedOutage> {
         let reads = self.reads.by_load.get(&load)?;
         let (began, last_failure) = reads.failing?;
-        let faults_end = faults.iter().map(|fault| fault.end).max()?.finite()?;
+        let faults_end = faults.iter().map(|fault| fault.end).max();
+        let faults_end = faults_end.unwrap_or(began).finite()?;
         let deadline = faults_end + self.time_allowed_for_reads();
         let lasted = last_failure.since(faults_end);
         let suspects = names(faults, log);
 
         let (lapse, sign, text) = if let Some(read) = &reads.unreadable
+            && !faults.is_empty()
             && let Some(transcript) = &read.transcript
             && TrialTime(read.sent.unwrap_or(read.at)) > deadline
         {
@@ -351,7 +346,11 @@ impl Timeline {
                 "{} of {} read-backs after {} got server errors, which were not seen to end",
                 reads.errors,
                 reads.errors + reads.conclusive,
-                listed(&suspects)
+                if faults.is_empty() {
+                    "the load".to_owned()
+                } else {
+                    listed(&suspects)
+                }
             );
             (Lapse::Suspected, OutageSign::IntermittentReads, text)
         } else {

@@ -67,8 +67,11 @@ impl Timeline {
             .filter(|(load, groups)| {
                 groups.iter().any(|group| {
                     is_undecided(group, &groups[0])
-                        || (last_deadline.is_some_and(|deadline| has_time(group, &groups[0], deadline))
-                            && self.may_have_own_errors(*load, group, &all_faults))
+                        || last_deadline.is_some_and(|deadline| {
+                            has_time(group, &groups[0], deadline)
+                                && (self.fails_in_overtime(group, deadline)
+                                    || self.may_have_own_errors(*load, group, &all_faults))
+                        })
                 }) || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
@@ -100,7 +103,7 @@ impl JudgedGroup<'_> {
         let observed_until = load.last_sent();
         let may_go_on =
             observed_until.min(load_end) < course.doubted_until() && self.is_over_budget_after(bad.last_sent);
-        if may_go_on || self.last_excess_in_overtime(course, load_end).is_some() {
+        if may_go_on {
             return true;
         }
 
@@ -146,17 +149,6 @@ impl JudgedGroup<'_> {
         let may_be_luck =
             failed == 0 && (1..CONVINCING_SUCCESSES).contains(&load.failed_and_served(deadline..).1);
         may_be_luck || (failed + served < PROOF_REQUESTS && later.any(|slot| slot.has_service_failure))
-    }
-
-    /// When its last failure was sent, if more requests of the overtime failed beyond the deadline than its budget allows. No
-    /// expectation counts them, so they prevent a pass even if they are too few to prove an outage.
-    pub(super) fn last_excess_in_overtime(&self, course: &Course, load_end: TrialTime) -> Option<TrialTime> {
-        let deadline = course.doubted_until();
-        let is_excessive = course.period.until == TrialTime::NEVER
-            && self.is_over_budget_after(deadline)
-            && self.is_over_budget_after(deadline.max(load_end));
-        let failures = self.slots.iter().filter(|slot| is_excessive && slot.failed > 0);
-        failures.map(|slot| slot.last_failed).max()
     }
 
     pub(super) fn is_over_budget_after(&self, sent: TrialTime) -> bool {

@@ -600,3 +600,20 @@ fn a_service_that_serves_nothing_any_more_has_an_outage_without_any_fault() {
         );
     }
 }
+
+#[test]
+fn read_backs_that_keep_failing_prevent_a_pass_without_any_fault() {
+    for (server_errors, signs) in [(0, vec![]), (1, vec![OutageSign::IntermittentReads])] {
+        let mut timeline = recorded(&load(0, 50, failing(0..0)));
+        for n in 0..30 {
+            timeline.add(Line::ReadBack(&crate::ReadBack {
+                n,
+                at: (10_000 + n) * MILLISECOND,
+                server_errors,
+                ..crate::ReadBack::default()
+            }));
+        }
+        let outages = timeline.outages(&[]);
+        assert_eq!(Vec::from_iter(outages.iter().map(|outage| outage.sign)), signs);
+    }
+}

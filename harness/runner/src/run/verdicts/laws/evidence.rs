@@ -259,3 +259,29 @@ fn generated_errors_that_outlast_a_long_fault_do_not_pass() {
     }
     score.finish("errors under a long fault");
 }
+
+/// Each seed gives a sparse load whose service fails one request in a few from its restart on, too seldom for an outage. Its twin stops
+/// doing so before the deadline.
+#[test]
+fn generated_sparse_errors_beyond_the_deadline_prevent_a_pass() {
+    let mut score = Score::default();
+    for seed in seeds(0..12) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let (first, period) = (random.random_range(8..12), random.random_range(4..8));
+        let symptom = pick(random, &[Symptom::Status(500), Symptom::Reset]);
+        for (is_broken, until) in [(true, 100), (false, 13)] {
+            let seconds = (first..until).step_by(period);
+            let troubles =
+                seconds.map(|second| Trouble::total(second * 1_000..(second + 1) * 1_000, symptom));
+            let case = Case {
+                seed,
+                rate: 1,
+                end: 8_000,
+                ends_with_restart: true,
+                ..plain(Expects::Default, Arrivals::Constant, troubles.collect())
+            };
+            score.add(seed, is_broken, case.judge().exit());
+        }
+    }
+    score.finish("sparse errors beyond the deadline");
+}
