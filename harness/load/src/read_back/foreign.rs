@@ -8,6 +8,7 @@
 //! before it counts as lost.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 
 use tally_clients::Exchange;
 use tally_history::Doubt;
@@ -78,7 +79,12 @@ impl Strangers {
 impl Reader<'_> {
     /// Notes a doubt if a write that got another's item was `found` after all.
     pub(super) fn doubt_foreign_items(&self, pass: &Pass<'_>, found: &Writes) {
-        self.note_doubt(self.mix_up_among(pass, found).map(|(_, doubt)| doubt));
+        if let Some((_, doubt)) = self.mix_up_among(pass, found) {
+            // A run shows its first doubt, and this one says more than that about a passing value.
+            let mut doubts = self.loads.doubts.lock().unwrap_or_else(PoisonError::into_inner);
+            doubts.retain(|other| *other != doubt);
+            doubts.insert(0, doubt);
+        }
     }
 
     /// Whether a `missed` write that got another's item is not seen to be missed when nothing else is read. Notes a doubt if so.
