@@ -97,10 +97,10 @@ fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
     score.finish("faults anywhere");
 }
 
-/// Each seed gives a service that fails a fifth of its requests at random, from a restart that ends with its load. Luck may give it
-/// a streak of successes, but hardly more often than once in 87 runs.
+/// Each seed gives a service that fails a fifth of its requests at random, from a restart that ends with its load. One streak in 87
+/// convinces, and the service can try until its deadline, so about one run in 20 passes. A streak of five would pass one in three.
 #[test]
-fn generated_scattered_errors_after_a_late_restart_pass_only_by_rare_luck() {
+fn generated_scattered_errors_after_a_late_restart_seldom_pass() {
     let (mut runs, mut passes) = (0, 0);
     for seed in seeds(0..24) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
@@ -119,7 +119,7 @@ fn generated_scattered_errors_after_a_late_restart_pass_only_by_rare_luck() {
         passes += usize::from(case.judge().exit() == Exit::Pass);
     }
     println!("scattered errors after a late restart: {passes} of {runs} runs pass");
-    assert!(passes <= 1 + runs / 25);
+    assert!(passes <= 1 + runs / 10);
 }
 
 /// Each seed gives a service that lets a few requests hang after its fault, also in the overtime, which a long timeout delays beyond
