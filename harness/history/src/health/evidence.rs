@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::blame::MAX_CHANCE_OF_LUCK;
 use super::detect::Symptom;
 use super::timeline::{RequestGroup, Slot, Timeline};
 use super::{CONVINCING_SUCCESSES, Fault, JudgedGroup, JudgedOutage, OutageSign};
@@ -72,7 +73,8 @@ impl Timeline {
             let from = whole
                 .last_excused_error(fault)
                 .unwrap_or(fault.evidence_from(end));
-            whole.failed_and_served(from..).1 < CONVINCING_SUCCESSES.min(failed + served)
+            let streak = whole.failed_and_served(from..).1;
+            (streak < CONVINCING_SUCCESSES.min(failed + served) || whole.may_be_lull(fault, from, streak))
                 && !is_down(groups, faults)
         };
         self.lacking_evidence(load, groups, faults).is_some()
@@ -141,6 +143,21 @@ impl JudgedGroup<'_> {
             .filter(|sent| (fault.end..fault.deadline).contains(sent))
             .max();
         last.filter(|_| self.is_over_budget_after(fault.end))
+    }
+
+    /// Whether a `streak` of successes may be only a gap between errors that were scattered from the end of `fault` to `last_error`.
+    /// Beyond the deadline every error counts, so fewer successes do there.
+    fn may_be_lull(&self, fault: Fault, last_error: TrialTime, streak: u64) -> bool {
+        let mut successes = self.slots.iter().filter(|slot| slot.served > 0);
+        let resumed = successes.find(|slot| slot.first_sent >= fault.end);
+        let (failed, served) = resumed.map_or((0, 0), |slot| {
+            self.failed_and_served(slot.first_sent..=last_error)
+        });
+        let share = failed as f64 / (failed + served).max(1) as f64;
+        share > self.standard.error_budget
+            && (1.0 - share).powf(streak as f64) > MAX_CHANCE_OF_LUCK
+            && fault.deadline != TrialTime::NEVER
+            && self.failed_and_served(fault.deadline..).1 < CONVINCING_SUCCESSES
     }
 }
 

@@ -151,7 +151,8 @@ fn a_load_goes_on_until_its_successes_after_the_fault_are_no_luck() {
 #[test]
 fn a_load_goes_on_after_a_single_error_that_its_fault_excuses() {
     let faults = explained(&[(8_000, 9_000)], &[]);
-    for (failure, is_open) in [(9_300, false), (9_900, true)] {
+    // One error in 16 requests may well be followed by 34 successes, but hardly one in four by 46.
+    for (failure, is_open) in [(9_060, false), (9_300, true), (9_900, true)] {
         let timeline = recorded(&load(0, 20, |due| (due + 2, due != failure)));
         let open = timeline.undecided_loads(&faults, 0);
         assert_eq!(!open.is_empty(), is_open, "{failure}");

@@ -98,7 +98,7 @@ fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
 }
 
 /// Each seed gives a service that fails a fifth of its requests at random, from a restart that ends with its load. One streak in 87
-/// convinces, and the service can try until its deadline, so about one run in 20 passes. A streak of five would pass one in three.
+/// convinces, and a later one has to be longer, so about one run in 40 passes. A streak of five would pass one in three.
 #[test]
 fn generated_scattered_errors_after_a_late_restart_seldom_pass() {
     let (mut runs, mut passes) = (0, 0);
@@ -119,7 +119,7 @@ fn generated_scattered_errors_after_a_late_restart_seldom_pass() {
         passes += usize::from(case.judge().exit() == Exit::Pass);
     }
     println!("scattered errors after a late restart: {passes} of {runs} runs pass");
-    assert!(passes <= 1 + runs / 10);
+    assert!(passes <= 1 + runs / 25);
 }
 
 /// Each seed gives a service that lets a few requests hang after its fault, also in the overtime, which a long timeout delays beyond
