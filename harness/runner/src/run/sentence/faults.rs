@@ -49,13 +49,17 @@ pub(super) fn describe_faults(trials: &[Judgement]) -> Option<String> {
     let mut checked = trials
         .iter()
         .filter_map(|trial| trial.report.correctness.as_ref());
+    let all = match due {
+        1 => "the one request".to_owned(),
+        _ => format!("all {due} requests"),
+    };
     Some(match (due, answered) {
         (0, _) => format!("{injected}."),
         _ if answered == due && checked.any(|found| found.wrong > 0) => {
-            format!("{injected}; all {due} requests in the impact window were answered.")
+            format!("{injected}; {all} in the impact window got a response.")
         }
         _ if answered == due => {
-            format!("{injected}; all {due} requests in the impact window succeeded.")
+            format!("{injected}; {all} in the impact window succeeded.")
         }
         _ => match longest_outage(trials) {
             Some(outage) if count > 1 => format!("{injected}; after the worst, {outage}."),
