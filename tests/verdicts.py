@@ -33,6 +33,8 @@ SEEDS = {
     "ends_among_the_reads": 2_000,
     "generated_faults_anywhere": 3_000,
     "whose_reads_keep_missing": 1_000,
+    "generated_reads_that_keep_failing": 1_000,
+    "generated_values_that_nobody": 500,
     "generated_slow_services": 1_000,
     "generated_scattered_errors": 1_000,
     "generated_hangs": 1_000,

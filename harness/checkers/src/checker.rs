@@ -130,7 +130,7 @@ impl<'a> Trial<'a> {
                 Line::Request(record) if ids.contains(&record.op.id) => {
                     lines_by_id.entry(record.op.id).or_default().record = Some(record.clone());
                 }
-                Line::ReadBack(read) if ids.contains(&read.n) && !read.control => {
+                Line::ReadBack(read) if ids.contains(&read.n) && !read.control && read.streak == 0 => {
                     lines_by_id
                         .entry(read.n)
                         .or_default()

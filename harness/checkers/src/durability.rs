@@ -160,7 +160,9 @@ impl Checker for Durability {
     fn observe(&mut self, line: Line<'_>) {
         let RequestRecord { op, done } = match line {
             Line::Request(record) => record,
-            Line::ReadBack(read) if !read.interrupted => return self.observe_read_back(read),
+            Line::ReadBack(read) if !read.interrupted && read.streak == 0 => {
+                return self.observe_read_back(read);
+            }
             Line::ReadBack(_) | Line::Extra(_) | Line::Plugin(_) => return,
         };
         let load = usize::from(op.load);

@@ -64,6 +64,9 @@ pub struct ReadBack {
     /// How many server errors the read-back got between its previous conclusive response and this one.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub server_errors: u32,
+    /// The line stands for so many further reads of writes that were found, sent one at a time because reads had failed. `server_errors` of them failed in any way.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub streak: u32,
     /// The read was sent right after a fault, while the load went on.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub early: bool,

@@ -213,6 +213,11 @@ impl Status {
         }
     }
 
+    /// Whether it asks the client to come back later, and reports no trouble: the work is not finished, or the client is too fast.
+    pub fn asks_to_wait(self) -> bool {
+        matches!(self.http(), 202 | 429)
+    }
+
     /// Whether it reports a defect of the service. A 503 does not: it may only ask a client to slow down.
     pub fn is_malfunction(self) -> bool {
         !matches!(self, Self::Named(..)) && matches!(self.http(), 500 | 502 | 504)

@@ -5,8 +5,8 @@
 //!
 //! [`claims`] evaluates the claims of the writes. The [`rehearsal`] sees what each step does to the claims,
 //! [`evidence`] compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts.
-//! The negative [`control`] tries the check on an item that was never written, and [`steady`] makes sure that a late
-//! write stays. Apart from all that, [`visibility`] times a sample of the writes.
+//! The negative [`control`] tries the check on an item that was never written, [`steady`] makes sure that a late
+//! write stays, and [`failed_reads`] that failed reads have ended. Apart from all that, [`visibility`] times a sample of the writes.
 
 mod blame;
 mod claims;
@@ -16,6 +16,7 @@ mod credentials;
 mod deadline;
 mod doubts;
 mod evidence;
+mod failed_reads;
 mod familiar;
 mod foreign;
 mod interrupted;
@@ -98,6 +99,7 @@ struct Pass<'a> {
     /// The misses that do not prove a loss yet.
     unproven: RefCell<confirm::Unproven>,
     strangers: RefCell<foreign::Strangers>,
+    failed_reads: RefCell<failed_reads::FailedReads>,
 }
 
 impl Reader<'_> {
@@ -173,6 +175,7 @@ impl Reader<'_> {
                     overwrites: RefCell::default(),
                     unproven: RefCell::default(),
                     strangers: RefCell::default(),
+                    failed_reads: RefCell::default(),
                 };
                 writes = self.run_with_control(&mut pass, &writes)?;
                 self.doubt_foreign_items(&pass, &writes);
@@ -236,6 +239,7 @@ impl Reader<'_> {
             found.add_all(&self.run_on_nodes(pass, &undecided)?);
             found.add_all(&self.settle_unproven(pass, &found)?);
             self.confirm_late_writes(pass, &found)?;
+            self.confirm_reads_work(pass, &found)?;
             if pass.check.is_atomic {
                 self.read_interrupted(pass, write)?;
             }

@@ -81,7 +81,7 @@ fn of_writes(reader: &Reader<'_>) -> Result<Remains, TrialError> {
         writer.write(TrialWriter::flush);
         let mut remains = Remains::Unreadable;
         let read = read_history(&history, &[], |line| match line {
-            Line::ReadBack(read) if read.control || read.interrupted => {}
+            Line::ReadBack(read) if read.control || read.interrupted || read.streak > 0 => {}
             Line::ReadBack(read) if read.found.is_miss() => remains = Remains::Gone,
             // The check of a deleted item passes on an empty service too.
             Line::ReadBack(read) if read.found == Found::Kept && !read.overwritten => {

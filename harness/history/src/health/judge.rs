@@ -341,17 +341,15 @@ impl Timeline {
                 transcript.response
             );
             (Lapse::Proven, OutageSign::Unreadable(read.n), text)
-        } else if reads.is_intermittent(error_budget) {
-            let text = format!(
-                "{} of {} read-backs after {} got server errors, which were not seen to end",
-                reads.errors,
-                reads.errors + reads.conclusive,
-                if faults.is_empty() {
-                    "the load".to_owned()
-                } else {
-                    listed(&suspects)
-                }
-            );
+        } else if let Some((errors, all)) = reads.lasting_errors(error_budget) {
+            let after = if faults.is_empty() {
+                "the load".to_owned()
+            } else {
+                listed(&suspects)
+            };
+            let example = reads.streak.as_ref().and_then(|line| line.transcript.as_ref());
+            let example = example.map_or_default(|read| format!(": {} -> {}", read.request, read.response));
+            let text = format!("{errors} of {all} read-backs after {after} kept failing{example}");
             (Lapse::Suspected, OutageSign::IntermittentReads, text)
         } else {
             return None;

@@ -1,21 +1,19 @@
 //! What the reads after the load show of an outage.
 //!
 //! A read-back is repeated until it is conclusive, and the history has the number of its errors but not their times. So
-//! the read-backs of a load are a group that is counted as a whole, under the error budget of that load.
+//! the read-backs of a load are a group that is counted as a whole, under the error budget of that load. They come in a
+//! burst, which may cause errors in a healthy service, so the reads that were then sent one at a time decide.
 
 use std::collections::BTreeMap;
 
 use crate::contract::Contract;
 use crate::op::{Cause, RequestRecord};
+use crate::promises::DEFAULT_ERROR_BUDGET;
 use crate::read_back::{Found, ReadBack};
 use crate::time::TrialTime;
 
-/// How often errors must return after a conclusive read. Fewer relapses may be a single outage that has ended.
-const MIN_RELAPSES: u64 = 3;
-/// This many conclusive reads in a row show that the errors have ended.
-const RECOVERED_READS: usize = 20;
-/// The read-back comes in a burst, which may cause some errors in a healthy service.
-const MIN_ERROR_SHARE: f64 = 0.2;
+/// Fewer runs of errors may be a single outage that has ended.
+const MIN_ERROR_RUNS: u64 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Reads {
@@ -30,11 +28,10 @@ pub(super) struct Reads {
 
 impl Reads {
     pub(super) fn add(&mut self, read: &ReadBack, contract: &Contract) {
-        self.add_attempt(
-            read.outage,
-            TrialTime(read.sent.unwrap_or(read.at)),
-            TrialTime(read.at),
-        );
+        if read.streak == 0 {
+            let sent = TrialTime(read.sent.unwrap_or(read.at));
+            self.add_attempt(read.outage, sent, TrialTime(read.at));
+        }
         // Older lines do not name their load, and count for the first that has a read-back.
         let first = contract.loads.iter().position(|load| !load.read_backs.is_empty());
         let load = read.load.max(first.unwrap_or(0) as u16);
@@ -75,10 +72,8 @@ pub(super) struct ReadGroup {
     pub(super) unreadable: Option<ReadBack>,
     /// The runs of errors that a conclusive read has ended.
     error_runs: u64,
-    /// The time of the first conclusive read, and whether it followed errors.
-    earliest: Option<(TrialTime, bool)>,
-    /// The same for the last [`RECOVERED_READS`], oldest first.
-    latest: Vec<(TrialTime, bool)>,
+    /// The [streak](ReadBack::streak) with the highest share of failures.
+    pub(super) streak: Option<ReadBack>,
 }
 
 impl ReadGroup {
@@ -86,10 +81,22 @@ impl ReadGroup {
         if read.early || read.control {
             return;
         }
-        let added @ (at, follows_errors) = (TrialTime(read.at), read.server_errors > 0);
+        let (at, follows_errors) = (TrialTime(read.at), read.server_errors > 0);
         if follows_errors || read.unreadable || read.outage.is_some() {
             let (first, last) = self.failing.unwrap_or((at, at));
             self.failing = Some((first.min(at), last.max(at)));
+        }
+        if read.streak > 0 {
+            let rank = |read: &ReadBack| {
+                (
+                    u64::from(read.server_errors) * 1_000_000 / u64::from(read.streak),
+                    read.at,
+                )
+            };
+            if self.streak.as_ref().map(rank) < Some(rank(read)) {
+                self.streak = Some(read.clone());
+            }
+            return;
         }
         let order = |read: &ReadBack| (read.sent, read.n);
         if read.unreadable && self.unreadable.as_ref().map(order) < Some(order(read)) {
@@ -103,26 +110,17 @@ impl ReadGroup {
         self.errors += u64::from(read.server_errors);
         self.error_runs += u64::from(follows_errors);
         self.conclusive += 1;
-        self.earliest = Some(self.earliest.unwrap_or(added).min(added));
-        let position = self.latest.partition_point(|other| *other <= added);
-        self.latest.insert(position, added);
-        if self.latest.len() > RECOVERED_READS {
-            self.latest.remove(0);
-        }
     }
 
-    /// Whether server errors kept returning until the end, and their share exceeds `error_budget`.
-    pub(super) fn is_intermittent(&self, error_budget: f64) -> bool {
-        let allowed = (self.errors + self.conclusive) as f64 * MIN_ERROR_SHARE.max(error_budget);
-        // A relapse is a run of errors between two conclusive reads.
-        let relapses = self.error_runs - u64::from(matches!(self.earliest, Some((_, true))));
-        // Errors before the oldest of the latest reads do not interrupt them.
-        let has_recent_errors = self
-            .latest
-            .iter()
-            .skip(1)
-            .any(|(_, follows_errors)| *follows_errors);
-        self.errors as f64 > allowed && relapses >= MIN_RELAPSES && has_recent_errors
+    /// How many reads failed, and of how many, if that exceeds `error_budget` and was not seen to end. Without a streak, as in
+    /// older trials, the burst itself is all that there is to judge.
+    pub(super) fn lasting_errors(&self, error_budget: f64) -> Option<(u64, u64)> {
+        let (errors, reads) = match &self.streak {
+            Some(line) => (u64::from(line.server_errors), u64::from(line.streak)),
+            None if self.error_runs >= MIN_ERROR_RUNS => (self.errors, self.errors + self.conclusive),
+            None => return None,
+        };
+        (errors as f64 > reads as f64 * error_budget.max(DEFAULT_ERROR_BUDGET)).then_some((errors, reads))
     }
 }
 
@@ -130,51 +128,34 @@ impl ReadGroup {
 mod tests {
     use super::*;
 
-    /// Each number is a conclusive read that came after so many server errors.
-    fn unrecovered(errors: &[&[u32]], error_budget: f64) -> Option<(u64, u64)> {
-        judge((0..).zip(errors.concat()), error_budget)
-    }
-
-    /// Each pair is the time of a conclusive read, and the number of server errors before it.
-    fn judge(lines: impl Iterator<Item = (u64, u32)>, error_budget: f64) -> Option<(u64, u64)> {
+    /// Each of `burst` is a conclusive read that came after so many server errors. Each of `streaks` is a number of failures among 100.
+    fn lasting(burst: &[u32], streaks: &[u32], error_budget: f64) -> Option<(u64, u64)> {
+        let lines =
+            (burst.iter().map(|errors| (*errors, 0))).chain(streaks.iter().map(|errors| (*errors, 100)));
         let mut reads = ReadGroup::default();
-        for (at, server_errors) in lines {
+        for (server_errors, streak) in lines {
             reads.add(&ReadBack {
-                at,
                 server_errors,
-                found: Found::Kept,
+                streak,
                 ..ReadBack::default()
             });
         }
-        reads
-            .is_intermittent(error_budget)
-            .then_some((reads.errors, reads.errors + reads.conclusive))
+        reads.lasting_errors(error_budget)
     }
 
     #[test]
-    fn the_order_of_recording_does_not_change_the_result() {
-        for (errors, expected) in [
-            ([vec![1; 10], vec![0; 18]].concat(), Some((10, 38))),
-            ([vec![1; 10], vec![0; 19]].concat(), None),
-            (vec![0, 1, 1, 1], Some((3, 7))),
-            (vec![1, 1, 1, 0], None),
-        ] {
-            let mut lines: Vec<(u64, u32)> = (0..).zip(errors).collect();
-            for _ in 0..lines.len() {
-                lines.rotate_left(1);
-                assert_eq!(judge(lines.iter().copied(), 0.0), expected, "{lines:?}");
-                assert_eq!(judge(lines.iter().copied().rev(), 0.0), expected, "{lines:?}");
-            }
-        }
+    fn the_worst_streak_decides_whatever_the_burst_met() {
+        assert_eq!(lasting(&[1; 10], &[0], 0.0), None);
+        assert_eq!(lasting(&[1; 10], &[1], 0.0), None);
+        assert_eq!(lasting(&[0; 10], &[0, 2], 0.0), Some((2, 100)));
+        assert_eq!(lasting(&[0; 10], &[2, 0], 0.0), Some((2, 100)));
+        assert_eq!(lasting(&[0; 10], &[40], 0.5), None);
     }
 
     #[test]
-    fn frequent_errors_count_unless_they_were_seen_to_end_or_are_within_the_budget() {
-        assert_eq!(unrecovered(&[&[1; 10]], 0.0), Some((10, 20)));
-        assert_eq!(unrecovered(&[&[1; 10], &[0; 18]], 0.0), Some((10, 38)));
-        assert_eq!(unrecovered(&[&[1; 10], &[0; 19]], 0.0), None);
-        assert_eq!(unrecovered(&[&[1; 10]], 0.5), None);
-        assert_eq!(unrecovered(&[&[0; 40], &[1; 5]], 0.0), None);
-        assert_eq!(unrecovered(&[&[50, 0, 30, 0]], 0.0), None);
+    fn without_a_streak_errors_count_if_they_kept_returning() {
+        assert_eq!(lasting(&[1; 10], &[], 0.0), Some((10, 20)));
+        assert_eq!(lasting(&[1; 10], &[], 0.5), None);
+        assert_eq!(lasting(&[50, 0, 30, 0], &[], 0.0), None);
     }
 }

@@ -7,6 +7,7 @@ use super::confirm::Proof;
 use super::control::{EmptyReply, demands_absence};
 use super::doubts::old_name_stays;
 use super::evidence::Evidence;
+use super::failed_reads::has_failed;
 use super::foreign::passing_value_doubt;
 use super::pending::Pending;
 use super::subject::Subject;
@@ -54,6 +55,9 @@ impl Reader<'_> {
                 .filter(|_| has_content && evidence.own_row().holds());
             self.note_doubt(step.map(|step| old_name_stays(subject.load, step)));
             return judgement(Found::Kept, String::new(), Proof::Full);
+        }
+        if finding.found != Found::Kept && has_failed(pass, &evidence, exchange) {
+            (pass.failed_reads.borrow_mut()).note(pass, (subject, pending.write), exchange);
         }
         // An empty reply that passes the check is set aside until it is known how the service reports a missing item.
         let passes_empty = !has_content && evidence.own_row().holds();
@@ -111,6 +115,9 @@ impl Reader<'_> {
             Found::Kept if pending.has_shown_other_value => self.note_doubt(passing_value_doubt(subject)),
             Found::Kept | Found::Unknown => {}
         }
+        if finding.found.is_miss() && pending.comes_and_goes {
+            finding.why += ", although other reads have found it";
+        }
         // A rename promises two things. The new name has been found, and the old one must be gone.
         let is_settled =
             finding.found == Found::Kept && matches!(proof, Proof::Full) && !pending.needs_follow_up;
@@ -140,6 +147,7 @@ impl Reader<'_> {
             if std::mem::take(&mut pending.hits_since_miss) > 0 {
                 // The write comes and goes. With enough time, all such writes would be found by chance.
                 pass.deadline.quiet_period.set(None);
+                pending.comes_and_goes = true;
             } else if subject.write.first_missed_at.is_none() {
                 pass.deadline.note_change(exchange.sent.last_byte_ns, false);
             }
@@ -217,7 +225,7 @@ pub(super) fn objection(
 }
 
 /// Whether a read was redirected, although the check has held without that.
-fn is_redirected(pass: &Pass<'_>, exchange: &Exchange) -> bool {
+pub(super) fn is_redirected(pass: &Pass<'_>, exchange: &Exchange) -> bool {
     exchange.response.iter().any(|reply| !reply.trail().is_empty())
         && pass.check.observed().holds_without_redirect
 }

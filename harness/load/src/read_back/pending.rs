@@ -19,6 +19,8 @@ pub(super) struct Pending {
     pub(super) node: Option<u16>,
     /// How often it has been found since the last miss.
     pub(super) hits_since_miss: u8,
+    /// It was missed again after a hit.
+    pub(super) comes_and_goes: bool,
     /// A read has shown a value that no step of its iteration accounts for, or the item twice.
     pub(super) has_shown_other_value: bool,
     /// The last read has to be confirmed at once: by another hit, or under another name.

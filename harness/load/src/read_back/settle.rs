@@ -26,7 +26,7 @@ const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
 
 /// After so many denials in a row, a round ends and its users log in again. A service may lock out a client that keeps sending an
 /// expired login, and would then refuse the new one, or the load.
-const MAX_DENIALS_IN_A_ROW: u32 = 8;
+pub(super) const MAX_DENIALS_IN_A_ROW: u32 = 8;
 
 /// How far a pass has come.
 #[derive(Debug, Default)]
@@ -59,6 +59,11 @@ impl Progress {
                 .update(|count| if is_denial { count + 1 } else { 0 });
         }
     }
+}
+
+/// A read that Tally stopped, or never sent, says nothing about the service.
+pub(super) fn was_tried(exchange: &Exchange) -> bool {
+    exchange.sent.sent_ns.is_some() && exchange.sent.failure != Some(Failure::Stopped)
 }
 
 /// Whether a read was denied, and a new login may cure that.
@@ -203,11 +208,7 @@ impl Reader<'_> {
         let has_timed_out = Cell::new(false);
         // Returns whether the response is a miss that its session may explain.
         let mut examine = |exchange: &Exchange| {
-            // A read that Tally stopped, or never sent, says nothing about the service.
-            if exchange.sent.failure == Some(Failure::Stopped) {
-                return false;
-            }
-            let Some(sent_at) = exchange.sent.sent_ns else {
+            let Some(sent_at) = exchange.sent.sent_ns.filter(|_| was_tried(exchange)) else {
                 return false;
             };
 
@@ -289,6 +290,7 @@ impl Reader<'_> {
         };
         self.transport
             .send(requested.len(), &write_request, pace, &mut on_response, &stop)?;
+        pass.failed_reads.borrow_mut().review(self, pass);
         // A miss counts after all if the same session has found other items since.
         for exchange in &doubted {
             if self

@@ -14,16 +14,16 @@ use tally_trial::TrialError;
 use super::evidence::Evidence;
 use super::judge::objection;
 use super::pending::Pending;
-use super::settle::MAX_DOUBTED_MISSES;
+use super::settle::{MAX_DOUBTED_MISSES, was_tried};
 use super::{Pace, Pass, Reader, Round, Writes, familiar};
 use crate::outcome::describe;
 use crate::scenario::read_back as scenario;
 
-const MIN_STREAK: usize = 64;
+pub(super) const MIN_STREAK: usize = 64;
 const MAX_STREAK: usize = 10_000;
 
 /// The length of the streak if `late` of `found` writes were missed at first. It is at most twice the pass, unless that is short.
-fn streak_length(late: usize, found: usize) -> usize {
+pub(super) fn streak_length(late: usize, found: usize) -> usize {
     (10 * found / late).min(2 * found).clamp(MIN_STREAK, MAX_STREAK)
 }
 
@@ -42,9 +42,9 @@ impl Reader<'_> {
         let mut has_logged_in = false;
         self.in_rounds(&|| (pass.progress)(found.count(), found.count()), || {
             let is_last_round = self.transport.now() >= deadline;
-            let miss = self.first_miss(pass, &writes)?;
+            let (miss, has_failures) = self.first_miss(pass, &writes)?;
             // Reads that an expired session may have spoiled are repeated once.
-            let was_spoiled = scenario::log_in_again(self.loads, self.transport, self.cx)?;
+            let was_spoiled = scenario::log_in_again(self.loads, self.transport, self.cx)? || has_failures;
             if miss.is_none() && was_spoiled && !std::mem::replace(&mut has_logged_in, true) {
                 return Ok(Round::Again);
             }
@@ -58,13 +58,15 @@ impl Reader<'_> {
         })
     }
 
-    /// Reads `writes` until one is missed, and returns that reply in words.
-    fn first_miss(&self, pass: &Pass<'_>, writes: &[u32]) -> Result<Option<String>, TrialError> {
+    /// Reads `writes` until one is missed, and returns that reply in words, and whether any read showed nothing.
+    fn first_miss(&self, pass: &Pass<'_>, writes: &[u32]) -> Result<(Option<String>, bool), TrialError> {
+        let has_failures = Cell::new(false);
         let (miss, doubted) = (RefCell::new(None), RefCell::new(Vec::new()));
         let note = |write: u32, exchange: &Exchange| {
             let subject = self.subject(pass.check, write);
             let evidence = Evidence::new(&subject, exchange, pass.empty_reply.missing());
             let found = evidence.judge().found;
+            has_failures.update(|earlier| earlier || found == Found::Unknown);
             let is_absent = found != Found::Unknown && !evidence.holds_for_any();
             let is_doubted = objection(pass, &subject, exchange, found, is_absent).is_some();
             if !found.is_miss() || (is_absent && familiar::strange_field(pass.check, exchange).is_some()) {
@@ -86,7 +88,7 @@ impl Reader<'_> {
                 break;
             }
         }
-        Ok(miss.into_inner())
+        Ok((miss.into_inner(), has_failures.get()))
     }
 
     /// Reads each of `writes` once, outside the history, until `is_enough` holds for a response. Returns whether it did.
@@ -94,6 +96,17 @@ impl Reader<'_> {
         &self,
         pass: &Pass<'_>,
         writes: &[u32],
+        is_enough: impl Fn(u32, &Exchange) -> bool,
+    ) -> Result<bool, TrialError> {
+        self.read_paced_until(pass, writes, Pace::ALONE, is_enough)
+    }
+
+    /// [`Self::read_once_until`] at another `pace`.
+    pub(super) fn read_paced_until(
+        &self,
+        pass: &Pass<'_>,
+        writes: &[u32],
+        pace: Pace,
         is_enough: impl Fn(u32, &Exchange) -> bool,
     ) -> Result<bool, TrialError> {
         let (loads, recorder, check) = (self.loads, self.recorder, pass.check);
@@ -110,9 +123,9 @@ impl Reader<'_> {
                         check.request.write(values, bytes);
                     });
                 },
-                Pace::ALONE,
+                pace,
                 &mut |exchange| {
-                    if is_enough(writes[exchange.sent.n as usize], exchange) {
+                    if was_tried(exchange) && is_enough(writes[exchange.sent.n as usize], exchange) {
                         has_enough.set(true);
                     }
                 },

@@ -5,6 +5,7 @@
 //! `TALLY_TEST_SEEDS=0..100000` searches further.
 
 mod case;
+mod damage;
 mod equivalence;
 mod ids;
 mod second_items;
@@ -172,7 +173,7 @@ fn verdict(report: &CheckReport) -> Exit {
         .find(|result| result.checker == "durability");
     let doubts_reads = report
         .doubts()
-        .any(|doubt| doubt.cause.contains("read-backs after `crash` got server errors"));
+        .any(|doubt| doubt.cause.contains("read-backs after `crash` kept failing"));
     match durability.unwrap().validity {
         _ if report.safety == Safety::Unsafe => Exit::Unsafe,
         _ if report.anomalies.iter().any(|anomaly| anomaly.name == "outage") => Exit::Fail,
@@ -399,6 +400,7 @@ fn plain() -> Case {
         crash: (8, 1),
         victim: Victim::Refused,
         defect: None,
+        damage: None,
     }
 }
 

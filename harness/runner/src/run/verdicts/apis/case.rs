@@ -3,6 +3,8 @@
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
+use super::damage::Damage;
+
 /// What a rename appends to the name of an item.
 pub(super) const RENAMED: &str = "-renamed";
 
@@ -228,6 +230,7 @@ pub(super) struct Case {
     pub(super) crash: (u32, u32),
     pub(super) victim: Victim,
     pub(super) defect: Option<Defect>,
+    pub(super) damage: Option<Damage>,
 }
 
 pub(super) fn pick<T: Copy>(random: &mut ChaCha8Rng, all: &[T]) -> T {
@@ -329,6 +332,7 @@ impl Case {
             has_other_names: false,
             states_lifetime: seed % 4 >= 2,
             slow_login: None,
+            damage: None,
             check_keys: "",
         };
 

@@ -157,7 +157,7 @@ struct Shape {
     sessions: Option<Sessions>,
     /// Some writes are not stored, and their 200 has this field in place of that of a success; see [`REFUSING_REDIRECT`].
     refusal: Option<(&'static str, &'static str)>,
-    /// After the load, every third read gets an error in a 200.
+    /// After the load, every third read of a burst gets an error in a 200.
     has_busy_reads: bool,
     /// How many requests of the load come before the crash.
     crash: u32,

@@ -95,6 +95,10 @@ struct State {
     old_items: usize,
     /// The keys that have been read since the load.
     read_keys: Vec<String>,
+    /// How many reads there have been since the load.
+    final_reads: u32,
+    /// Whether the client may have several requests under way.
+    is_burst: bool,
     /// When the last change of the backlog will have been applied.
     backlog_end: u64,
 }
@@ -266,7 +270,19 @@ impl<'a> Shop<'a> {
         };
         let response = Response::parse(format!("HTTP/1.1 {} X\r\n\r\n{body}", sent.status).as_bytes());
         let response = response.map(|response| response.with_trail(trail));
-        Exchange { sent, response }
+        let mut exchange = Exchange { sent, response };
+        let is_read = [" /item/", " /search/"]
+            .iter()
+            .any(|route| request.contains(route));
+        if let Some(damage) = self.case.damage
+            && is_read
+            && state.crashed.is_some()
+            && !state.is_under_load
+        {
+            state.final_reads += 1;
+            damage.apply(&mut exchange, &body, state.final_reads, state.is_burst);
+        }
+        exchange
     }
 
     fn respond(&self, state: &mut State, request: &str, is_acknowledged: bool) -> (u16, Value) {
@@ -522,10 +538,11 @@ impl Transport for Shop<'_> {
         &self,
         count: usize,
         write: &WriteRequest<'_>,
-        _pace: Pace,
+        pace: Pace,
         on_response: &mut dyn FnMut(&Exchange),
         stop: &dyn Fn() -> bool,
     ) -> Result<(), TrialError> {
+        self.state.borrow_mut().is_burst = count.min(pace.readers as usize) > 1;
         super::super::serve_in_turn((count, write), on_response, stop, |n, bytes| self.serve(n, bytes));
         Ok(())
     }

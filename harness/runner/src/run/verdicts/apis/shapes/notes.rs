@@ -41,6 +41,8 @@ impl Note {
 
 #[derive(Debug, Default)]
 struct State {
+    /// Whether the client may have several requests under way.
+    is_burst: bool,
     now: u64,
     /// That of the current request.
     session: u64,
@@ -243,6 +245,7 @@ impl<'a> Notes<'a> {
             (["list" | "note", ..], _)
                 if self.shape.has_busy_reads
                     && state.crashed.is_some()
+                    && state.is_burst
                     && state.load_requests.is_none()
                     && state.reads.is_multiple_of(3) =>
             {
@@ -416,10 +419,11 @@ impl Transport for Notes<'_> {
         &self,
         count: usize,
         write: &WriteRequest<'_>,
-        _pace: Pace,
+        pace: Pace,
         on_response: &mut dyn FnMut(&Exchange),
         stop: &dyn Fn() -> bool,
     ) -> Result<(), TrialError> {
+        self.state.borrow_mut().is_burst = pace.readers > 1;
         serve_in_turn((count, write), on_response, stop, |n, bytes| self.serve(n, bytes));
         Ok(())
     }
