@@ -498,7 +498,8 @@ impl Durability {
                     self.writes,
                     first.unwrap_or_default()
                 ),
-                if self.unserved_reads >= unread.count {
+                // Reading gives up on a service that is down, so some writes may never have been tried.
+                if self.unserved_reads >= unread.count.min(self.reads.max(1)) {
                     "the service did not serve these reads: find out why first. If it gives a server error or an `error` for a deleted item, leave out the deletes or narrow `error`"
                 } else {
                     "check the read-back request, sign in under `login` if it is denied, lower `max_rate` in [safety] after a 429, and let the run finish"
@@ -535,7 +536,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
     });
 
     let mut detail = match deciding_read {
-        None => "the run ended before it was read back".to_owned(),
+        None => "the read-back ended before its turn".to_owned(),
         Some(read) if verdict.state == State::Unread && read.found.is_miss() => {
             format!("the run ended while it could still appear: {}", read.detail)
         }
