@@ -6,7 +6,7 @@
 //! [`claims`] evaluates the claims of the writes. The [`rehearsal`] sees what each step does to the claims,
 //! [`evidence`] compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts.
 //! The negative [`control`] tries the check on an item that was never written, [`steady`] makes sure that a late
-//! write stays, and [`failed_reads`] that failed reads have ended. Apart from all that, [`visibility`] times a sample of the writes.
+//! write stays, and [`reliable`] that failed reads have ended. Apart from all that, [`visibility`] times a sample of the writes.
 
 mod blame;
 mod claims;
@@ -26,7 +26,9 @@ mod network;
 mod overwrites;
 mod pending;
 mod record;
+mod redirects;
 mod rehearsal;
+mod reliable;
 mod rounds;
 mod settle;
 mod steady;

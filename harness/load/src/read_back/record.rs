@@ -7,8 +7,9 @@ use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
 
 use super::confirm::Proof;
-use super::judge::{Judgement, leads_elsewhere};
+use super::judge::Judgement;
 use super::pending::Pending;
+use super::redirects::leads_elsewhere;
 use super::{Pass, Reader, Subject, blame};
 use crate::outcome::{describe, outage};
 

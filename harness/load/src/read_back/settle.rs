@@ -10,8 +10,8 @@ use tally_clients::{Exchange, Failure};
 use tally_history::Found;
 use tally_trial::TrialError;
 
-use super::judge::leads_elsewhere;
 use super::pending::Pending;
+use super::redirects::leads_elsewhere;
 use super::subject::Subject;
 use super::{Pass, Reader, Round, Writes};
 use crate::scenario::read_back as scenario;

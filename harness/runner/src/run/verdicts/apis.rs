@@ -6,6 +6,7 @@
 
 mod case;
 mod damage;
+mod damaged_reads;
 mod equivalence;
 mod ids;
 mod second_items;
