@@ -66,7 +66,7 @@ pub enum OutageSign {
     DeclinedWrites(u16),
     /// Nothing was served any more, not even a read after the load.
     Silence,
-    /// That load has never had a success.
+    /// That load, or one of its nodes, has never had a success.
     NoSuccess(u16),
     /// Nothing was sent after a fault, because all loads had ended before it.
     NoLoad,
@@ -204,8 +204,7 @@ impl Timeline {
     /// The groups of each load, the whole load first. A group that never succeeds has no outage that could end.
     fn groups(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedGroup<'_>>)> + use<'_> {
         let before_faults = self.before_faults(faults);
-        let clients_move = !self.contract.shards.is_empty()
-            || faults.iter().any(|fault| !fault.aftermath.retired.is_empty());
+        let clients_move = self.do_clients_move(faults);
 
         self.loads.keys().filter_map(move |&load| {
             let judged = self.groups_of_load(load, before_faults, clients_move);
@@ -213,8 +212,12 @@ impl Timeline {
         })
     }
 
-    /// The groups of one load with their thresholds, the whole load first. If `clients_move` between nodes, because of
-    /// shards or a removed node, no node is judged on its own.
+    /// Whether clients move between nodes, because of shards or a removed node. Then no node is judged on its own.
+    fn do_clients_move(&self, faults: &[FaultRecord]) -> bool {
+        !self.contract.shards.is_empty() || faults.iter().any(|fault| !fault.aftermath.retired.is_empty())
+    }
+
+    /// The groups of one load with their thresholds, the whole load first.
     fn groups_of_load(&self, load: u16, before_faults: Window, clients_move: bool) -> Vec<JudgedGroup<'_>> {
         let groups = &self.loads[&load];
         let promises = self.promises.of_load(load);

@@ -3,7 +3,6 @@
 //! A load answers for the faults that began before it was to end. After the last of them, it needs a success as a
 //! whole, on each node that is judged, and of each step that its iterations have to reach.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::blame::MAX_CHANCE_OF_LUCK;
@@ -11,6 +10,7 @@ use super::detect::Symptom;
 use super::timeline::{RequestGroup, Slot, Timeline};
 use super::{CONVINCING_SUCCESSES, Fault, JudgedGroup, JudgedOutage, OutageSign};
 use crate::outage::{Lapse, Outage};
+use crate::promises::exceeds_default_budget;
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
@@ -81,25 +81,37 @@ impl Timeline {
             || (has_duration && self.last_fault(load, groups, faults).is_some_and(may_be_luck))
     }
 
-    /// The loads that have had no success at all, and no failure that counts against them either, because the faults excuse
-    /// every request. Each comes with the last of `faults`.
-    pub(super) fn unserved_loads(&self, faults: &[Fault], log: &[FaultRecord]) -> Vec<(u16, Fault)> {
+    /// The loads, or else nodes of theirs, that have had no success at all, and no failure that counts against them either,
+    /// because the faults excuse every request. Each comes with the last of `faults`.
+    pub(super) fn unserved_groups(
+        &self,
+        faults: &[Fault],
+        log: &[FaultRecord],
+    ) -> Vec<(u16, RequestGroup, Fault)> {
         let Some(&fault) = faults.last().filter(|_| self.supports_overtime()) else {
             return Vec::new();
         };
         let quiet = self.before_faults(log);
         let counts =
             |slot: &Slot| slot.served > 0 || (slot.first_sent.0 >= quiet.from && slot.end.0 < quiet.to);
-        let is_unserved = |(load, groups): &(&u16, &BTreeMap<RequestGroup, Vec<Slot>>)| {
-            let promises = self.promises.of_load(**load);
-            let may_always_fail = promises.error_budget.or(promises.max_routine_errors) >= Some(1.0);
-            !may_always_fail && !groups[&RequestGroup::Whole].iter().any(counts)
+        let has_to_serve = |load: u16, group: RequestGroup| {
+            let promises = self.promises.of_load(load);
+            let budget = promises.error_budget.or(promises.max_routine_errors);
+            match group {
+                RequestGroup::Whole => budget < Some(1.0),
+                // A larger budget may be meant for nodes that lack the role to serve.
+                RequestGroup::Node(_) => {
+                    !budget.is_some_and(exceeds_default_budget) && !self.do_clients_move(log)
+                }
+                RequestGroup::Step(_) => false,
+            }
         };
-        self.loads
-            .iter()
-            .filter(is_unserved)
-            .map(|(load, _)| (*load, fault))
-            .collect()
+        let unserved = self.loads.iter().filter_map(|(&load, groups)| {
+            let (group, _) = (groups.iter())
+                .find(|(group, slots)| has_to_serve(load, **group) && !slots.iter().any(counts))?;
+            Some((load, *group, fault))
+        });
+        unserved.collect()
     }
 
     /// The outages that nothing rules out.
@@ -114,8 +126,8 @@ impl Timeline {
             }
         }
 
-        for (load, fault) in self.unserved_loads(faults, log) {
-            let name = self.describe(load, RequestGroup::Whole);
+        for (load, group, fault) in self.unserved_groups(faults, log) {
+            let name = self.describe(load, group);
             found.push(unseen(name, OutageSign::NoSuccess(load), fault, log));
         }
 
@@ -146,7 +158,7 @@ impl JudgedGroup<'_> {
     }
 
     /// Whether a `streak` of successes may be only a gap between errors that were scattered from the end of `fault` to `last_error`.
-    /// Beyond the deadline every error counts, so fewer successes do there.
+    /// Beyond the deadline every error counts, so their share need not be ruled out there.
     fn may_be_lull(&self, fault: Fault, last_error: TrialTime, streak: u64) -> bool {
         let mut successes = self.slots.iter().filter(|slot| slot.served > 0);
         let resumed = successes.find(|slot| slot.first_sent >= fault.end);
@@ -154,10 +166,12 @@ impl JudgedGroup<'_> {
             self.failed_and_served(slot.first_sent..=last_error)
         });
         let share = failed as f64 / (failed + served).max(1) as f64;
+        // A few errors say little about their share, and the service may try for a streak again and again.
+        let least = 2 * CONVINCING_SUCCESSES;
         share > self.standard.error_budget
-            && (1.0 - share).powf(streak as f64) > MAX_CHANCE_OF_LUCK
+            && (streak < least || (1.0 - share).powf(streak as f64) > MAX_CHANCE_OF_LUCK)
             && fault.deadline != TrialTime::NEVER
-            && self.failed_and_served(fault.deadline..).1 < CONVINCING_SUCCESSES
+            && self.failed_and_served(fault.deadline..).1 < least
     }
 }
 

@@ -60,7 +60,7 @@ impl Timeline {
             })
         };
         let unserved = self
-            .unserved_loads(&all_faults, log)
+            .unserved_groups(&all_faults, log)
             .into_iter()
             .filter(|_| overdue < PROOF_TIME);
         self.groups(log)
@@ -75,7 +75,7 @@ impl Timeline {
                 }) || self.awaits_evidence(*load, groups, &all_faults)
             })
             .map(|(load, _)| load)
-            .chain(unserved.map(|(load, _)| load))
+            .chain(unserved.map(|(load, ..)| load))
             .collect()
     }
 

@@ -174,3 +174,20 @@ fn a_sparse_load_gets_the_time_to_show_that_its_errors_have_ended() {
         assert_eq!(!open.is_empty(), is_open);
     }
 }
+
+#[test]
+fn a_node_that_never_served_is_not_excused_by_a_fault_from_the_start() {
+    let mut faults = explained(&[(0, 10_000)], &[]);
+    "slow".clone_into(&mut faults[0].kind);
+    for is_served in [false, true] {
+        let mut requests = load(0, 20, failing(0..0));
+        for request in &mut requests {
+            request.node = Some(1);
+        }
+        // The only user of the other node sends one request, so the load keeps its budget.
+        (requests[5].node, requests[5].served) = (Some(0), is_served);
+        let timeline = recorded(&requests);
+        assert_eq!(timeline.undecided_loads(&faults, 0).is_empty(), is_served);
+        assert_eq!(timeline.outages(&faults).is_empty(), is_served);
+    }
+}

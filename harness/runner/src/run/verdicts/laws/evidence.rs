@@ -77,7 +77,8 @@ impl Case {
 #[test]
 fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
     let mut score = Score::default();
-    for seed in seeds(0..24) {
+    // A rare case: the users of one node hang from the start, and send too few requests to exceed the budget.
+    for seed in seeds(0..24).chain([2_729]) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let correct = with_faults_anywhere(seed, random);
         let least = if correct.rate < 10 { 1.0 } else { 0.5 };
@@ -98,7 +99,7 @@ fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
 }
 
 /// Each seed gives a service that fails a fifth of its requests at random, from a restart that ends with its load. One streak in 87
-/// convinces, and a later one has to be longer, so about one run in 40 passes. A streak of five would pass one in three.
+/// convinces, and a later one has to be longer, so about one run in 50 passes. A streak of five would pass one in three.
 #[test]
 fn generated_scattered_errors_after_a_late_restart_seldom_pass() {
     let (mut runs, mut passes) = (0, 0);
