@@ -269,19 +269,19 @@ pub enum Event {
     Invalid(DecodeError),
 }
 
-/// The events of one call to a codec, with the bytes of their responses.
+/// The events of one call to a codec.
 #[derive(Debug, Default)]
 pub struct Decoded {
     /// When the input arrived.
     pub(crate) now: u64,
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) events: Vec<(u32, Event)>,
+    /// Each with the id of its request. A response comes with its buffer, which is passed on to the checks without a copy.
+    pub(crate) events: Vec<(u32, Event, Vec<u8>)>,
 }
 
 impl Decoded {
     /// Reports an event of request `id`.
     pub fn push_event(&mut self, id: u32, event: Event) {
-        self.events.push((id, event));
+        self.events.push((id, event, Vec::new()));
     }
 
     /// Reports the result of commands that succeeded.
@@ -291,29 +291,12 @@ impl Decoded {
             keep_alive: true,
             ..Message::default()
         };
-        self.push_message(id, body, message);
+        self.push_message(id, body.to_vec(), message);
     }
 
     /// Reports a complete response that is located in `bytes`.
-    fn push_message(&mut self, id: u32, bytes: &[u8], message: Message) {
-        let message = message.copy(bytes, &mut self.bytes);
-        self.push_event(id, Event::Response(message));
-    }
-
-    /// Like `push_message`, but takes the buffer instead of copying from it if that is possible. Leaves `bytes` empty.
-    fn take_message(&mut self, id: u32, bytes: &mut Vec<u8>, message: Message) {
-        if self.bytes.is_empty() {
-            std::mem::swap(&mut self.bytes, bytes);
-            self.push_event(id, Event::Response(message));
-        } else {
-            self.push_message(id, bytes, message);
-            bytes.clear();
-        }
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.bytes.clear();
-        self.events.clear();
+    fn push_message(&mut self, id: u32, bytes: Vec<u8>, message: Message) {
+        self.events.push((id, Event::Response(message), bytes));
     }
 }
 
@@ -367,17 +350,5 @@ impl Message {
             return None;
         }
         Some(syntax)
-    }
-
-    /// Appends the message, which is located in `from`, to `to`; returns its offsets there.
-    pub(crate) fn copy(self, from: &[u8], to: &mut Vec<u8>) -> Self {
-        let start = to.len();
-        to.extend_from_slice(&from[self.start..self.end]);
-        Self {
-            start,
-            body_start: start + self.body_start - self.start,
-            end: to.len(),
-            ..self
-        }
     }
 }

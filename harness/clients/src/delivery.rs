@@ -1,4 +1,4 @@
-//! Hands responses over for checking: the sending thread copies their bytes, and another thread builds responses from them.
+//! Hands responses over for checking: the sending thread passes their buffers on, and another thread builds responses from them.
 //!
 //! Responses travel in batches, so that a busy sending thread rarely wakes the other one. The checker may be slower than
 //! the server for a while; the backlog is bounded, and beyond the bound requests are delayed, which shows as lag.
@@ -25,11 +25,15 @@ const MAX_WAITING_BYTES: usize = 64 << 20;
 /// Receives a finished request with its response; returns false if the consumer has gone away.
 pub(crate) type Check<'a> = dyn Fn(Exchange) -> bool + Sync + 'a;
 
+/// A response and the buffer that holds it.
+type Received = (Message, Vec<u8>);
+
 /// A batch of resolved requests.
 #[derive(Debug, Default)]
 struct ResultBatch {
-    bytes: Vec<u8>,
-    items: Vec<(Sent, Option<Message>)>,
+    /// The memory that the buffers of its responses take.
+    bytes: usize,
+    items: Vec<(Sent, Option<Received>)>,
     /// The [trails](Response::trail) of redirects, by the index of the item.
     trails: BTreeMap<usize, Vec<String>>,
 }
@@ -85,15 +89,15 @@ impl Delivery {
         self.open_batch.trails.insert(self.open_batch.items.len(), trail);
     }
 
-    /// Records a resolved request, with its response and the buffer that holds it.
-    pub(crate) fn record_resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
+    /// Records a resolved request, with its response.
+    pub(crate) fn record_resolved(&mut self, sent: &Sent, response: Option<Received>, now: u64) {
         if self.open_batch.items.is_empty() {
             self.opened_at = now;
         }
-        let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open_batch.bytes));
+        self.open_batch.bytes += response.as_ref().map_or(0, |(_, bytes)| bytes.capacity());
         self.open_batch.items.push((*sent, response));
-        let is_full = self.open_batch.items.len() >= FULL_BATCH_ITEMS
-            || self.open_batch.bytes.len() >= FULL_BATCH_BYTES;
+        let is_full =
+            self.open_batch.items.len() >= FULL_BATCH_ITEMS || self.open_batch.bytes >= FULL_BATCH_BYTES;
         if is_full || self.opened_at + HANDOVER_AGE_NS <= now {
             self.hand_over();
         }
@@ -114,11 +118,11 @@ impl Delivery {
         if !self.open_batch.items.is_empty() {
             let next = self.recycled.try_recv().unwrap_or_default();
             let full = std::mem::replace(&mut self.open_batch, next);
-            self.waiting_bytes += full.bytes.len();
+            self.waiting_bytes += full.bytes;
             self.waiting.push_back(full);
         }
         while let Some(batch) = self.waiting.pop_front() {
-            let size = batch.bytes.len();
+            let size = batch.bytes;
             match self.batch_sender.try_send(batch) {
                 Ok(()) | Err(TrySendError::Disconnected(_)) => self.waiting_bytes -= size,
                 Err(TrySendError::Full(batch)) => return self.waiting.push_front(batch),
@@ -147,13 +151,13 @@ impl ResponseBuilder {
         crate::realtime::run_in_background();
         let mut undelivered = 0;
         while let Ok(mut batch) = self.batch_receiver.recv() {
-            for (index, (sent, message)) in batch.items.drain(..).enumerate() {
+            for (index, (sent, received)) in batch.items.drain(..).enumerate() {
                 let trail = batch.trails.remove(&index);
-                let response = message.map(|message| Response::new(&batch.bytes, &message).with_trail(trail));
+                let response =
+                    received.map(|(message, bytes)| Response::new(bytes, &message).with_trail(trail));
                 undelivered += u64::from(!check(Exchange { sent, response }));
             }
-            batch.bytes.clear();
-            batch.bytes.shrink_to(2 * FULL_BATCH_BYTES);
+            batch.bytes = 0;
             // If the recycling channel is full, the batch is simply dropped.
             let _ = self.recycled.try_send(batch);
         }

@@ -217,19 +217,19 @@ impl Session {
                     .map_err(|error| invalid(error.reason())),
             };
             // An outcome of the request takes precedence over an error of the connection.
-            let last_event = decoded.events.pop().map(|(_, event)| event);
-            match (last_event, result) {
-                (Some(Event::Response(message)), _) => {
+            let last = decoded.events.pop().map(|(_, event, bytes)| (event, bytes));
+            match (last, result) {
+                (Some((Event::Response(message), bytes)), _) => {
                     self.keep_alive = message.keep_alive;
-                    return Ok(Response::new(&decoded.bytes, &message));
+                    return Ok(Response::new(bytes, &message));
                 }
-                (Some(Event::Unprocessed), _) => return Err(invalid("the server refused the request")),
-                (Some(Event::Reset), _) => return Err(invalid("the server reset the request")),
-                (Some(Event::Invalid(error)), _) => return Err(invalid(error.reason())),
+                (Some((Event::Unprocessed, _)), _) => return Err(invalid("the server refused the request")),
+                (Some((Event::Reset, _)), _) => return Err(invalid("the server reset the request")),
+                (Some((Event::Invalid(error), _)), _) => return Err(invalid(error.reason())),
                 (_, Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
                     return write_result.and(Err(error));
                 }
-                (Some(Event::Partial) | None, result) => result?,
+                (Some((Event::Partial, _)) | None, result) => result?,
             }
         }
     }

@@ -83,42 +83,36 @@ pub enum BodyError {
 }
 
 impl Response {
-    /// Copies `message` out of the buffer that holds it.
-    pub(crate) fn new(bytes: &[u8], message: &Message) -> Self {
+    /// Takes over the buffer that holds `message`.
+    pub(crate) fn new(mut bytes: Vec<u8>, message: &Message) -> Self {
         let end = message.end - message.trailers_length;
-        let (head, body) = (
-            &bytes[message.start..message.body_start],
-            &bytes[message.body_start..end],
-        );
-        let mut copy = Vec::with_capacity(head.len() + body.len());
-        if head.is_ascii() || std::str::from_utf8(head).is_ok() {
-            copy.extend_from_slice(head);
-        } else {
-            // Old servers write ISO 8859-1, of which every byte is a character.
-            copy.extend(
-                head.iter()
-                    .copied()
-                    .map(char::from)
-                    .collect::<String>()
-                    .into_bytes(),
-            );
+        let trailers = String::from_utf8_lossy(&bytes[end..message.end]).into_owned();
+        bytes.truncate(end);
+
+        let mut body_start = message.body_start;
+        let head = &bytes[message.start..body_start];
+        let is_utf8 = head.is_ascii() || str::from_utf8(head).is_ok();
+        // What comes before the start are informational responses.
+        if message.start > 0 || !is_utf8 || has_folded_header(head) {
+            let mut head = unfold(head);
+            if !is_utf8 {
+                // Old servers write ISO 8859-1, of which every byte is a character.
+                head = head.into_iter().map(char::from).collect::<String>().into_bytes();
+            }
+            body_start = head.len();
+            bytes.splice(..message.body_start, head);
         }
-        if has_folded_header(head) {
-            copy = unfold(&copy);
-        }
-        let body_start = copy.len();
-        copy.extend_from_slice(body);
         Self {
             status: message.status,
             error: message.error,
-            bytes: copy,
+            bytes,
             body_start,
             chunked: message.chunked,
             encoded: message.encoded,
             is_json_lines: message.syntax == Some(StreamSyntax::JsonLines),
             may_be_utf8: message.may_be_utf8,
             discarded: message.discarded_bytes,
-            trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
+            trailers,
             combined: OnceLock::new(),
             trail: Box::default(),
             memo: Memo::default(),
@@ -158,7 +152,7 @@ impl Response {
             Parsed::Partial => parser.message_at_close(bytes)?,
             Parsed::Refused(_) => return None,
         };
-        Some(Self::new(bytes, &message))
+        Some(Self::new(bytes.to_vec(), &message))
     }
 
     /// For commands that failed: whether they may have had an effect.

@@ -171,7 +171,7 @@ impl<'a> Supply<'a> {
         &mut self,
         id: u32,
         redirected: Option<(Vec<u8>, Vec<String>)>,
-        response: Option<(Message, &[u8])>,
+        response: Option<(Message, Vec<u8>)>,
         result_deadline: u64,
         now: u64,
     ) {

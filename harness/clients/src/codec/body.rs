@@ -2,7 +2,7 @@
 
 use super::decompressor::{Coding, Decompressor};
 use super::events::{Scanner, StreamEnd};
-use super::{DecodeError, Message};
+use super::{DecodeError, Decoded, Message};
 
 /// A response that is still arriving.
 #[derive(Debug, Default)]
@@ -70,6 +70,7 @@ impl Incoming {
             let kept_body_length = self.bytes.len() - self.message.body_start;
             self.message.discarded_bytes += kept_body_length + data.len();
             self.bytes.truncate(self.message.body_start);
+            self.bytes.shrink_to_fit();
         }
         Ok(())
     }
@@ -82,12 +83,18 @@ impl Incoming {
     }
 
     /// Describes the bytes collected so far as a complete response.
-    pub(super) fn finish(&self) -> Message {
+    fn finish(&self) -> Message {
         Message {
             end: self.bytes.len(),
             events: self.scanner.as_ref().map(|scanner| scanner.events_at_end()),
             ..self.message
         }
+    }
+
+    /// Reports the bytes collected so far as the response to request `id`.
+    pub(super) fn report(&mut self, id: u32, decoded: &mut Decoded) {
+        let message = self.finish();
+        decoded.push_message(id, std::mem::take(&mut self.bytes), message);
     }
 
     /// What has arrived of a response that the client no longer waits for.

@@ -128,17 +128,14 @@ impl ErrorReply {
         } else {
             CommandError::Indefinite
         });
-        decoded.push_message(
-            id,
-            &bytes,
-            Message {
-                error,
-                body_start: body,
-                end: bytes.len(),
-                keep_alive: true,
-                ..Message::default()
-            },
-        );
+        let message = Message {
+            error,
+            body_start: body,
+            end: bytes.len(),
+            keep_alive: true,
+            ..Message::default()
+        };
+        decoded.push_message(id, bytes, message);
     }
 }
 
@@ -168,10 +165,10 @@ pub(crate) mod testing {
         {
             return why.reason().to_owned();
         }
-        let Some((_, Event::Response(message))) = decoded.events.last() else {
+        let Some((_, Event::Response(message), bytes)) = decoded.events.last() else {
             return "no response".to_owned();
         };
-        let text = str::from_utf8(&decoded.bytes[message.start..message.end]).unwrap();
+        let text = str::from_utf8(&bytes[message.start..message.end]).unwrap();
         let code = text.strip_prefix("\ncode: ").and_then(|rest| rest.lines().next());
         let outcome = match message.error {
             None => "ok",

@@ -73,7 +73,7 @@ impl Http1 {
         if let Some(framing) = &mut self.framing
             && framing.read(input, decoded.now)?
         {
-            decoded.push_message(id, &framing.incoming.bytes, framing.incoming.finish());
+            framing.incoming.report(id, decoded);
             self.request = None;
             self.framing = None;
         }
@@ -159,6 +159,7 @@ impl Codec for Http1 {
 
         match parsed {
             Parsed::Partial if is_first_piece => {
+                self.pending.reserve(self.parser.announced_bytes());
                 self.pending.extend_from_slice(input);
                 decoded.push_event(id, Event::Partial);
             }
@@ -169,11 +170,12 @@ impl Codec for Http1 {
             }
             Parsed::Complete(message) => {
                 self.request = None;
-                if is_first_piece {
-                    decoded.push_message(id, input, message);
+                let bytes = if is_first_piece {
+                    input.to_vec()
                 } else {
-                    decoded.take_message(id, &mut self.pending, message);
-                }
+                    std::mem::take(&mut self.pending)
+                };
+                decoded.push_message(id, bytes, message);
             }
         }
         Ok(())
@@ -181,15 +183,14 @@ impl Codec for Http1 {
 
     fn eof(&mut self, decoded: &mut Decoded) -> Option<&'static str> {
         let id = self.request?.id;
-        let (message, bytes) = match &mut self.framing {
-            Some(framing) if framing.ending == Ending::Close => {
-                (framing.incoming.finish(), &mut framing.incoming.bytes)
-            }
+        match &mut self.framing {
+            Some(framing) if framing.ending == Ending::Close => framing.incoming.report(id, decoded),
             Some(_) => return None,
-            None => (self.parser.message_at_close(&self.pending)?, &mut self.pending),
-        };
-
-        decoded.take_message(id, bytes, message);
+            None => {
+                let message = self.parser.message_at_close(&self.pending)?;
+                decoded.push_message(id, std::mem::take(&mut self.pending), message);
+            }
+        }
         self.request = None;
         None
     }
@@ -262,6 +263,14 @@ impl Parser {
                 Parsed::Complete(message)
             }
             _ => Parsed::Partial,
+        }
+    }
+
+    /// The length of a partial response, or 0 if its head has not said that. [`Self::read`] has held it to the limit.
+    const fn announced_bytes(&self) -> usize {
+        match self.head {
+            Some((message, Ending::Length(length))) => message.body_start + length,
+            _ => 0,
         }
     }
 

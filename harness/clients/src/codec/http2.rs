@@ -14,7 +14,7 @@ use bytes::Bytes;
 use h2::client::{Builder, Connection, ResponseFuture, SendRequest};
 use h2::{Reason, RecvStream, SendStream};
 use http::HeaderMap;
-use http::header::{CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
+use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use self::head::Heads;
@@ -27,6 +27,7 @@ use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 const MAX_STREAMS: usize = 1_024;
 /// The largest flow-control window, so that the client never slows a response down.
 const MAX_WINDOW_BYTES: u32 = 0x7fff_ffff;
+const USUAL_HEAD_BYTES: usize = 512;
 const FRAME_HEADER_BYTES: usize = 9;
 const DATA_FRAME_TYPE: u8 = 0;
 
@@ -183,9 +184,7 @@ impl Codec for Http2 {
                     }
                     return true;
                 }
-                Poll::Ready(Ok(())) => {
-                    decoded.push_message(stream.id, &stream.incoming.bytes, stream.incoming.finish());
-                }
+                Poll::Ready(Ok(())) => stream.incoming.report(stream.id, decoded),
                 Poll::Ready(Err(event)) => decoded.push_event(stream.id, event),
             }
             // Ends a stream that is still open: an upload that the server did not wait for, or events that are not wanted.
@@ -274,7 +273,10 @@ impl Stream {
                 let (head, body) = ready!(Pin::new(response).poll(cx))
                     .map_err(event_for_error_before_response)?
                     .into_parts();
-                let (bytes, message) = translate_head(&head);
+                let announced = head.headers.get(CONTENT_LENGTH).filter(|_| !body.is_end_stream());
+                let announced = announced.and_then(|length| length.to_str().ok()?.parse().ok());
+                let body_bytes = announced.filter(|length| *length <= limit).unwrap_or(0);
+                let (bytes, message) = translate_head(&head, body_bytes);
                 if bytes.len() > limit {
                     return Poll::Ready(Err(Event::Invalid(DecodeError::TooLarge)));
                 }
@@ -303,9 +305,9 @@ impl Stream {
     }
 }
 
-/// The head of a response in HTTP/1.1 format.
-fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
-    let mut bytes = Vec::with_capacity(512);
+/// The head of a response in HTTP/1.1 format, in a buffer with room for `body_bytes`.
+fn translate_head(head: &http::response::Parts, body_bytes: usize) -> (Vec<u8>, Message) {
+    let mut bytes = Vec::with_capacity(USUAL_HEAD_BYTES + body_bytes);
     for part in ["HTTP/2 ", head.status.as_str(), "\r\n"] {
         bytes.extend_from_slice(part.as_bytes());
     }

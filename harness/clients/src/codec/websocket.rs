@@ -94,7 +94,7 @@ impl Framer {
         }
         decoded.push_message(
             self.request.0,
-            received,
+            received[..message.end].to_vec(),
             Message {
                 keep_alive,
                 ..message
@@ -161,7 +161,7 @@ pub(crate) fn message(status: u16, length: usize) -> Message {
 }
 
 fn push(decoded: &mut Decoded, id: u32, status: u16, body: &[u8]) {
-    decoded.push_message(id, body, message(status, body.len()));
+    decoded.push_message(id, body.to_vec(), message(status, body.len()));
 }
 
 impl Codec for Framer {
@@ -219,7 +219,7 @@ impl Codec for Framer {
         match std::mem::replace(&mut self.state, State::Closed) {
             State::Opening { received, parser, .. } => {
                 let message = parser.message_at_close(&received)?;
-                decoded.push_message(id, &received, message);
+                decoded.push_message(id, received, message);
             }
             // Many servers answer a close by closing the connection.
             State::Open(_) if verb == Verb::Close => push(decoded, id, SWITCHED, &[]),
@@ -287,9 +287,9 @@ mod tests {
         for piece in input[1..].chunks(size) {
             framer.decode(piece, &mut decoded, &mut out)?;
         }
-        let show = |(id, event): &(u32, Event)| {
+        let show = |(id, event, bytes): &(u32, Event, Vec<u8>)| {
             let Event::Response(message) = event else { panic!() };
-            let body = &decoded.bytes[message.body_start..message.end];
+            let body = &bytes[message.body_start..message.end];
             (*id, message.status, String::from_utf8(body.into()).unwrap())
         };
         Ok((decoded.events[1..].iter().map(show).collect(), out))

@@ -104,7 +104,7 @@ impl Sender<'_> {
             return self.on_response(
                 request.id,
                 *message,
-                bytes,
+                std::mem::take(bytes),
                 request.first_byte_at.unwrap_or(now)..now,
                 now,
             );
@@ -130,7 +130,7 @@ impl Sender<'_> {
         if let Supply::Scripted(scripted) = &mut self.supply {
             scripted
                 .script
-                .on_partial(request.id, Response::new(&bytes, &message));
+                .on_partial(request.id, Response::new(bytes, &message));
         }
     }
 }

@@ -22,7 +22,7 @@ impl Sender<'_> {
         &mut self,
         id: u32,
         message: Message,
-        bytes: &[u8],
+        bytes: Vec<u8>,
         arrived: Range<u64>,
         now: u64,
     ) {
@@ -30,10 +30,10 @@ impl Sender<'_> {
         let size = message.end - message.start + message.discarded_bytes;
         *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
 
-        if self.follow_redirect(id, &message, bytes) {
+        if self.follow_redirect(id, &message, &bytes) {
             return self.retries.push(now, id);
         }
-        if let Some(at) = self.follow_cluster_redirect(id, &message, bytes, now) {
+        if let Some(at) = self.follow_cluster_redirect(id, &message, &bytes, now) {
             return self.retries.push(at, id);
         }
 
@@ -165,7 +165,7 @@ impl Sender<'_> {
     }
 
     /// Finishes request `id`: counts it, passes its record and response on, and releases it.
-    fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
+    fn resolve(&mut self, id: u32, mut response: Option<(Message, Vec<u8>)>, now: u64) {
         let deadline = self.deadline(id);
         self.forget_moves(id);
         let is_queued = self.options.connection_wait_is_latency && self.blocked_since.is_some();
@@ -185,11 +185,12 @@ impl Sender<'_> {
             slot.forwarded = live.try_send(slot.sent).is_ok();
         }
         let mut redirected = self.redirects.remove(&id).map(|last| (last.request, last.trail));
+        // Planned requests are checked on another thread. A script has no delivery, and gets the response below.
         if let Some(delivery) = &mut self.delivery {
             if let Some((_, trail)) = redirected.take() {
                 delivery.record_trail(trail);
             }
-            delivery.record_resolved(&slot.sent, response, now);
+            delivery.record_resolved(&slot.sent, response.take(), now);
         }
         self.supply.on_resolved(id, redirected, response, deadline, now);
         self.close_abandoned(id);

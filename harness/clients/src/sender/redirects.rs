@@ -45,7 +45,7 @@ impl Sender<'_> {
             return false;
         }
 
-        let response = Response::new(bytes, message);
+        let response = Response::new(bytes.to_vec(), message);
         let Some((_, location)) = response
             .headers()
             .find(|(name, _)| name.eq_ignore_ascii_case("location"))

@@ -49,7 +49,8 @@ impl<'a> Sender<'a> {
         if message.error != Some(CommandError::Definite) {
             return None;
         }
-        let redirect = shards.redirect(&Response::new(bytes, message), self.supply.slot(id).sent.node)?;
+        let response = Response::new(bytes.to_vec(), message);
+        let redirect = shards.redirect(&response, self.supply.slot(id).sent.node)?;
         let hops = self.cluster_redirects.get(&id).map_or(0, |moved| moved.hops) + 1;
         let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF_STEP_NS;
         if hops > MAX_HOPS || at >= self.deadline(id) {

@@ -300,7 +300,7 @@ impl Sender<'_> {
 
             // A read has one timestamp, which cannot time several responses, or the parts of one.
             let is_one_response = connection.in_flight.len() == 1
-                && matches!(self.decoded.events[..], [(_, Event::Response(_))]);
+                && matches!(self.decoded.events[..], [(_, Event::Response(_), _)]);
             if !is_one_response || count > SMALL_RESPONSE_BYTES {
                 self.urgency.require_prompt_reads();
             } else if timestamp.is_some() {
@@ -323,10 +323,10 @@ impl Sender<'_> {
     /// Handles the events that the codec decoded from bytes received at the time `arrived`.
     fn on_decoded(&mut self, slot: u32, arrived: u64, now: u64) {
         let mut decoded = std::mem::take(&mut self.decoded);
-        for &(id, event) in &decoded.events {
+        for (id, event, bytes) in decoded.events.drain(..) {
             let id = match event {
                 Event::Response(message) if id == INCOMING_ID => {
-                    let awaiting = self.on_incoming(slot, &message, &decoded.bytes, arrived);
+                    let awaiting = self.on_incoming(slot, &message, &bytes, arrived);
                     awaiting.unwrap_or(id)
                 }
                 _ => id,
@@ -358,7 +358,7 @@ impl Sender<'_> {
             match event {
                 _ if id == WARM_UP_ID => {}
                 Event::Response(message) => {
-                    self.on_response(id, message, &decoded.bytes, first_byte..arrived, now);
+                    self.on_response(id, message, bytes, first_byte..arrived, now);
                 }
                 Event::Unprocessed => self.resend(id),
                 _ => {
@@ -368,7 +368,6 @@ impl Sender<'_> {
             }
         }
 
-        decoded.clear();
         self.decoded = decoded;
     }
 

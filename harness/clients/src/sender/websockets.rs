@@ -21,7 +21,7 @@ impl Supply<'_> {
     }
 
     fn is_awaited(&self, id: u32, body: &[u8]) -> bool {
-        let response = || Response::new(body, &message(SWITCHED, body.len()));
+        let response = || Response::new(body.to_vec(), &message(SWITCHED, body.len()));
         matches!(self, Self::Scripted(scripted) if scripted.script.is_awaited(id, &response()))
     }
 }
@@ -48,12 +48,12 @@ impl Sender<'_> {
         {
             // It came before the wait began, or while the request was overdue.
             let at = arrived.max(now);
-            self.on_response(id, message(SWITCHED, body.len()), &body, at..at, now);
+            self.on_response(id, message(SWITCHED, body.len()), body, at..at, now);
         } else if let Some(slot) = slot {
             self.send_on(Choice::Open(slot), id, now);
         } else if let Some((code, reason)) = self.supply.websocket(id).and_then(|own| own.closed_with.take())
         {
-            self.on_response(id, message(code, reason.len()), &reason, now..now, now);
+            self.on_response(id, message(code, reason.len()), reason, now..now, now);
         } else {
             // No retry could open it again.
             self.give_up(id, Failure::Reset, now);

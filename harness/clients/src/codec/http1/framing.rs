@@ -126,8 +126,8 @@ mod tests {
             codec.decode(piece, &mut decoded, &mut Vec::new()).unwrap();
         }
         codec.eof(&mut decoded);
-        match decoded.events.last()? {
-            (_, Event::Response(message)) => Some(Response::new(&decoded.bytes, message)),
+        match decoded.events.pop()? {
+            (_, Event::Response(message), bytes) => Some(Response::new(bytes, &message)),
             _ => None,
         }
     }

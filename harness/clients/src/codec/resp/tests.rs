@@ -163,8 +163,8 @@ fn decode(bytes: &[u8], chunk: usize) -> Result<Option<Vec<u8>>, &'static str> {
             .decode(part, &mut decoded, &mut Vec::new())
             .map_err(DecodeError::reason)?;
     }
-    Ok(decoded.events.iter().find_map(|(_, event)| match event {
-        Event::Response(message) => Some(decoded.bytes[message.body_start..message.end].to_vec()),
+    Ok(decoded.events.iter().find_map(|(_, event, bytes)| match event {
+        Event::Response(message) => Some(bytes[message.body_start..message.end].to_vec()),
         _ => None,
     }))
 }
