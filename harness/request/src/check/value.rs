@@ -170,7 +170,7 @@ impl<'a> Value<'a> {
                 Ok(false)
             }
             (Self::Json(json), _) => Ok(json.member(&other.text()).is_some()),
-            _ => Ok(self.text().contains(other.text().as_ref())),
+            _ => Ok(memchr::memmem::find(self.text().as_bytes(), other.text().as_bytes()).is_some()),
         }
     }
 
