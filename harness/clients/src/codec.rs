@@ -2,7 +2,7 @@
 
 mod body;
 pub(crate) mod commands;
-mod decompressor;
+pub(crate) mod decompressor;
 mod driver;
 pub(crate) mod events;
 pub(crate) mod http1;

@@ -6,18 +6,16 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::OnceLock;
 
-use ruzstd::decoding::StreamingDecoder;
 use thiserror::Error;
 
 use crate::codec::Message;
 use crate::codec::commands::{CommandError, ERROR_CODE_HEADER};
+use crate::codec::decompressor::MAX_ZSTD_WINDOW_BITS;
 use crate::codec::events::StreamSyntax;
 use crate::codec::http1::{Parsed, Parser, chunk};
 
 /// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
 pub const BODY_LIMIT: usize = 64 << 20;
-/// The largest zstd window, the same as browsers accept (RFC 9659).
-const ZSTD_WINDOW: u64 = 8 << 20;
 
 /// A response with all its headers. Those of HTTP/2 look the same, with names in lower case.
 #[derive(Clone, Debug)]
@@ -403,25 +401,14 @@ pub fn decompress<'a>(coding: &str, body: Cow<'a, [u8]>) -> Result<Cow<'a, [u8]>
             expanded => expanded,
         },
         "br" => read_decompressed(brotli_decompressor::Decompressor::new(&*body, 4_096), "br"),
-        "zstd" => decompress_zstd(&body),
+        "zstd" => {
+            let damaged = |_| BodyError::Damaged("zstd");
+            let mut decoder = zstd::Decoder::with_buffer(&*body).map_err(damaged)?;
+            decoder.window_log_max(MAX_ZSTD_WINDOW_BITS).map_err(damaged)?;
+            read_decompressed(decoder, "zstd")
+        }
         _ => Err(BodyError::Unknown(coding.to_owned())),
     }
-}
-
-/// A zstd body may have several frames (RFC 8878, section 3.1); the decoder reads one.
-fn decompress_zstd(mut frames: &[u8]) -> Result<Cow<'static, [u8]>, BodyError> {
-    let mut expanded = Vec::new();
-    while !frames.is_empty() {
-        let decoder = StreamingDecoder::new_with_max_window_size(&mut frames, ZSTD_WINDOW);
-        expanded.extend_from_slice(&read_decompressed(
-            decoder.map_err(|_| BodyError::Damaged("zstd"))?,
-            "zstd",
-        )?);
-        if expanded.len() > BODY_LIMIT {
-            return Err(BodyError::TooLong);
-        }
-    }
-    Ok(Cow::Owned(expanded))
 }
 
 fn read_decompressed(decoder: impl Read, coding: &'static str) -> Result<Cow<'static, [u8]>, BodyError> {

@@ -71,9 +71,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
         "httparse",
         &["tally-clients", "tally-platform-target", "tally-proxy"],
     ),
-    // The clients need it for streams, whose events `ruzstd` would hold back.
     ("zstd", &["tally-clients", "tally-history", "tally-wasm"]),
-    ("ruzstd", &["tally-clients"]),
     ("flate2", &["tally-clients"]),
     ("rustls", &["tally-clients"]),
     ("serde_json_path", &["tally-request"]),

@@ -12,7 +12,7 @@ use super::DecodeError;
 /// The most output for one piece of input. A few bytes can expand to any size.
 const MAX_OUTPUT: usize = 64 << 20;
 /// A zstd window has at most 8 MiB in HTTP (RFC 9659).
-const MAX_ZSTD_WINDOW_BITS: u32 = 23;
+pub(crate) const MAX_ZSTD_WINDOW_BITS: u32 = 23;
 const BROTLI_BUFFER_BYTES: usize = 4_096;
 
 /// The content coding of a response.
@@ -64,7 +64,6 @@ pub(super) enum Decompressor {
     Zlib(ZlibDecoder<Output>),
     RawDeflate(DeflateDecoder<Output>),
     Brotli(Box<DecompressorWriter<Output>>),
-    /// Uses the `zstd` crate, because `ruzstd` holds a window of output back until its frame ends.
     Zstd(ZstdDecoder<'static, Output>),
 }
 

@@ -2,8 +2,6 @@
 
 use std::io::Write as _;
 
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
-
 use super::*;
 
 /// The text of `a_body_is_the_same_however_it_was_sent`, from Node's `zlib.brotliCompressSync`.
@@ -49,7 +47,9 @@ fn a_body_is_the_same_however_it_was_sent() {
     zlib.write_all(&text).unwrap();
     let mut bare = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::fast());
     bare.write_all(&text).unwrap();
-    let zstd = |bytes: &[u8]| compress_to_vec(bytes, CompressionLevel::Fastest);
+    let zstd = |bytes: &[u8]| zstd::encode_all(bytes, 1).unwrap();
+    // A frame that decoders skip (RFC 8878, section 3.1.2).
+    let skippable = b"\x50\x2a\x4d\x18\x01\0\0\0x".to_vec();
     for (coding, body) in [
         ("identity", text.clone()),
         ("GZIP", gzip.clone()),
@@ -58,6 +58,7 @@ fn a_body_is_the_same_however_it_was_sent() {
         ("gzip, zstd", zstd(&gzip)),
         ("zstd", zstd(&text)),
         ("zstd", [zstd(&text[..9]), zstd(&text[9..])].concat()),
+        ("zstd", [skippable, zstd(&text)].concat()),
         ("br", BROTLI.to_vec()),
     ] {
         let response = response(&format!("Content-Encoding: {coding}\r\n"), &body);
@@ -72,6 +73,46 @@ fn a_body_is_the_same_however_it_was_sent() {
     }
     chunked.extend_from_slice(b"0\r\n\r\n");
     assert_eq!(Response::parse(&chunked).unwrap().body().unwrap(), text);
+}
+
+/// Every coding shows where it was cut, and one with a checksum also shows a changed bit.
+#[test]
+fn a_damaged_body_never_reads_as_another() {
+    let text = br#"{"account": "ann", "balance": 1000, "limit": 1000}"#;
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    let mut zlib = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
+    let mut bare = flate2::write::DeflateEncoder::new(Vec::new(), flate2::Compression::fast());
+    let mut zstd = zstd::Encoder::new(Vec::new(), 1).unwrap();
+    zstd.include_checksum(true).unwrap();
+    for encoder in [
+        &mut gzip as &mut dyn std::io::Write,
+        &mut zlib,
+        &mut bare,
+        &mut zstd,
+    ] {
+        encoder.write_all(text).unwrap();
+    }
+
+    for (coding, body, has_checksum) in [
+        ("gzip", gzip.finish().unwrap(), true),
+        ("deflate", zlib.finish().unwrap(), true),
+        ("zstd", zstd.finish().unwrap(), true),
+        ("deflate", bare.finish().unwrap(), false),
+        ("br", BROTLI.to_vec(), false),
+    ] {
+        let whole = decompress(coding, Cow::Borrowed(&body)).unwrap();
+        let cut = (1..body.len()).map(|length| body[..length].to_vec());
+        let changed = (0..8 * body.len()).filter(|_| has_checksum).map(|bit| {
+            let mut changed = body.clone();
+            changed[bit / 8] ^= 1 << (bit % 8);
+            changed
+        });
+        for damaged in cut.chain(changed) {
+            if let Ok(read) = decompress(coding, Cow::Borrowed(&damaged)) {
+                assert_eq!(read, whole, "{coding}: {damaged:?}");
+            }
+        }
+    }
 }
 
 /// An unreadable body gives the reason, and a decompression bomb is not unpacked.
