@@ -1,5 +1,6 @@
 //! What a user should know about a trial. Warnings follow from the verdict's claims, and never decide it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_checkers::CheckReport;
@@ -158,18 +159,18 @@ pub(super) fn of_invalidity(
 /// Responses that came late or could not be parsed, and what Tally itself did to the figures.
 fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
     let mut warnings = Vec::new();
+    let mut unusable = BTreeMap::<&str, u64>::new();
     for LaneReport { report, .. } in lanes.iter().filter(|lane| lane.report.malformed > 0) {
-        let reason = report
-            .malformed_reason
-            .as_deref()
-            .unwrap_or("no reason was recorded");
+        let reason = report.malformed_reason.as_deref();
+        *unusable
+            .entry(reason.unwrap_or("no reason was recorded"))
+            .or_default() += report.malformed;
+    }
+    for (reason, count) in unusable {
         warnings.push(warning(
             Reason::Note,
-            format!(
-                "{} response(s) or connection(s) were unusable: {reason}",
-                report.malformed
-            ),
-            "their requests count as unanswered; check [target], and what the server sends",
+            format!("{count} response(s) or connection(s) were unusable: {reason}"),
+            "check [target], and what the server sends",
         ));
     }
 
@@ -228,6 +229,20 @@ mod tests {
         let faults = [fault];
         assert_eq!(of_unrecovered_fault(&faults, 5).unwrap().kind, Reason::NoRecovery);
         assert_eq!(of_unrecovered_fault(&faults, 2), None);
+    }
+
+    #[test]
+    fn threads_that_meet_the_same_unusable_response_share_a_warning() {
+        let lane = |malformed| LaneReport {
+            agent: None,
+            open: false,
+            report: tally_clients::Report {
+                malformed,
+                malformed_reason: Some("more than 128 headers".into()),
+                ..Default::default()
+            },
+        };
+        assert_eq!(of_lanes(&[lane(1), lane(2)]), of_lanes(&[lane(3)]));
     }
 
     /// An open load that took the service's CPU for more than a moment is reported; a closed one is meant to.
