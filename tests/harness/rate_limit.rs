@@ -1,5 +1,6 @@
 //! Tests that `max_rate` and `connections` bound everything that a run sends.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
@@ -78,6 +79,37 @@ fn max_rate_bounds_loads_agents_and_the_read_back() {
             );
         }
     }
+}
+
+/// Requests of the drain phase are in no figure, so their errors would go unseen.
+#[test]
+fn users_whom_max_rate_holds_back_begin_no_iteration_after_the_measure_phase() {
+    let _turn = service_turn();
+    let writes = Arc::new(AtomicUsize::new(0));
+    let seen = Arc::clone(&writes);
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        seen.fetch_add(request.starts_with("PUT").into(), Ordering::Relaxed);
+        response("200 OK", "", b"")
+    });
+    let experiment = format!(
+        r#"
+        version = 1
+        name = "crowd"
+        phases = {{ warmup = "0s", measure = "1s", drain = "30s" }}
+        safety.max_rate = "50/s"
+        target.url = "http://{}"
+        load = [{{ name = "users", users = 200, request = "PUT /{{{{ id }}}}" }}]
+        "#,
+        server.address
+    );
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&["run", &sandbox.write("crowd.toml", &experiment)])
+        .expect_of_run(0);
+
+    // A second's worth, and the limit's allowance for a burst.
+    let writes = writes.load(Ordering::Relaxed);
+    assert!((1..=60).contains(&writes), "{writes}");
 }
 
 #[test]

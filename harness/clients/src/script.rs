@@ -17,8 +17,8 @@ pub trait Script: Send {
     fn peek(&self) -> Option<(u64, u32)>;
 
     /// Called when the request that `peek` returned is due. Returns false if its user turns out to have nothing to send
-    /// yet; `peek` must then return something else.
-    fn prepare(&mut self) -> bool {
+    /// yet; `peek` must then return something else. The rate limit has held the users of a closed loop back until `held_until`.
+    fn prepare(&mut self, _held_until: u64) -> bool {
         true
     }
 

@@ -96,13 +96,13 @@ impl<'a> Supply<'a> {
     }
 
     /// See [`Script::prepare`].
-    pub(crate) fn prepare(&mut self) -> bool {
+    pub(crate) fn prepare(&mut self, held_until: u64) -> bool {
         match self {
             Self::Planned(planned) => {
                 planned.schedule.prepare();
                 true
             }
-            Self::Scripted(scripted) => scripted.script.prepare(),
+            Self::Scripted(scripted) => scripted.script.prepare(held_until),
         }
     }
 

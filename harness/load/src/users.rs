@@ -253,6 +253,14 @@ impl<'a> Users<'a> {
         };
     }
 
+    /// From when on a closed loop begins no iteration.
+    fn iterations_end(&self) -> u64 {
+        let planned = || self.requests.numbers.plan.measure_end();
+        self.requests
+            .overtime
+            .map_or_else(planned, |overtime| overtime.until)
+    }
+
     /// Schedules the next iteration of a closed loop's user, at `earliest` or when the stages next include it.
     fn schedule_iteration(&mut self, user: u32, earliest: u64) {
         let plan = self.requests.numbers.plan;
@@ -263,10 +271,11 @@ impl<'a> Users<'a> {
             self.users[user as usize].start_offset,
         );
         let is_done = self.bound.iterations.per_user == Some(self.users[user as usize].iterations);
-        let mut due = match self.requests.overtime {
-            Some(overtime) => Some(earliest).filter(|due| *due < overtime.until),
-            None => due.filter(|due| *due < plan.measure_end() && !is_done),
+        let due = match self.requests.overtime {
+            Some(_) => Some(earliest),
+            None => due.filter(|_| !is_done),
         };
+        let mut due = due.filter(|due| *due < self.iterations_end());
         if self.iterations_begun >= self.max_iterations {
             self.ran_out_of_rows |= due.is_some() && self.is_limited_by_rows;
             due = None;
@@ -491,7 +500,7 @@ impl Script for Users<'_> {
     }
 
     /// Begins an iteration if one is next. Returns false if it sends nothing at once, so the engine must peek again.
-    fn prepare(&mut self) -> bool {
+    fn prepare(&mut self, held_until: u64) -> bool {
         let (user, n, due) = if let Some((arrival, user)) = self.next_arrival() {
             if user as usize == self.users.len() {
                 self.add_user();
@@ -510,6 +519,11 @@ impl Script for Users<'_> {
             let is_in_iteration = self.users[user as usize].turn.is_some();
             if is_in_iteration {
                 return true;
+            }
+            if held_until >= self.iterations_end() {
+                self.due_queue.pop();
+                self.schedule_iteration(user, held_until);
+                return false;
             }
             if !self.take_iteration() {
                 return false;
@@ -581,7 +595,7 @@ impl Script for Users<'_> {
 
     fn take_sharing(&mut self, bytes: &mut Vec<u8>) -> (u64, Vec<Bytes>) {
         // For a caller of `run_with`; after the engine's own call, this does nothing.
-        self.prepare();
+        self.prepare(0);
         let Some(Reverse((due, id))) = self.due_queue.pop() else {
             unreachable!("`peek` showed a request")
         };

@@ -69,7 +69,7 @@ impl Sender<'_> {
                 }
                 break;
             };
-            if !self.supply.prepare() {
+            if !self.supply.prepare(self.users_held_until) {
                 continue;
             }
 
