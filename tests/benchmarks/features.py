@@ -2,7 +2,7 @@
 """Times each feature through the command line, on a small and a large input, beside its baseline.
 
 With a second binary, the two run in turn, and the script names what lost more than 5 % and then exits with 1.
-Needs nginx, redis-server and curl. A new feature is a line in `features`.
+Needs nginx, redis-server, curl, zstd, and what disk and network faults need. A new feature is a line in `features`.
 
 A feature that seems to have lost first gets six further rounds, and all its rounds count. With --quick the loads are
 shorter, so the start of the process is a larger part of each figure. `--dry-run` grows with the plan because it hashes
@@ -34,6 +34,8 @@ FURTHER_ROUNDS = 6
 # With --quick, no further round begins after this time.
 QUICK_SECONDS = 160
 TALLY = "tally"
+OPERATIONS = Path(__file__).resolve().with_name("operations.py")
+OPERATION_SECONDS = "seconds.txt"
 NGINX = """
 daemon off; master_process off; pid nginx-PORT.pid;
 events {}
@@ -67,10 +69,14 @@ class Command:
     arguments: tuple[str, ...]
     requests: int = 0
     is_elapsed: bool = False
+    # It runs `operations.py`, whose time counts instead.
+    is_operation: bool = False
     # Runs once before, untimed.
     setup: "Command | None" = None
 
     def shown(self, seconds: float) -> str:
+        if self.is_operation:
+            return f"{seconds * 1e6:,.1f} us elapsed"
         if self.requests:
             return f"{seconds / self.requests * 1e6:,.1f} us"
         return f"{seconds * 1e3:,.0f} ms" + " elapsed" * self.is_elapsed
@@ -109,6 +115,20 @@ def url(port: int, more: str = "") -> str:
 
 def closed_loop(target: str, requests: int, load: str, rest: str = "") -> Command:
     return Command((TALLY, "run", experiment(target, f"users = 16\niterations = {requests}\n{load}", rest)), requests)
+
+
+def own_nginx() -> str:
+    """The key with which Tally starts nginx."""
+    write("own.conf", NGINX.replace("PROTOCOL", ""))
+    start = "sed s/PORT/$0/g own.conf >own-$0.conf && exec nginx -e stderr -p . -c own-$0.conf"
+    return f'command = ["sh", "-c", "{start}", "{{{{ port }}}}", "{{{{ folder }}}}"]\n'
+
+
+def operations(count: int, arguments: list[str], more: str) -> Command:
+    """Runs `operations.py` as the setup of an nginx. `more` continues the table of that program."""
+    setup = json.dumps([[sys.executable, str(OPERATIONS), OPERATION_SECONDS, str(count), *arguments]])
+    program = f'[[program]]\nname = "web"\n{own_nginx()}setup = {setup}\n{more}'
+    return Command((TALLY, "run", experiment(program, 'rate = "100/s"\nrequest = "GET /"', measure="100ms")), is_operation=True)
 
 
 def python(program: str, file: str) -> Command:
@@ -174,13 +194,31 @@ def transfers(ports: Ports, size: str, length: int, requests: int) -> Iterator[F
     yield Feature(f"an upload, {size}", upload, "a download", closed_loop(target, requests, get))
 
     # Both include the CPU time of the server, which Tally starts.
-    write("own.conf", NGINX.replace("PROTOCOL", ""))
-    start = 'sed s/PORT/$0/g own.conf >own-$0.conf && exec nginx -e stderr -p . -c own-$0.conf'
-    program = f'[target]\ncommand = ["sh", "-c", "{start}", "{{{{ port }}}}"]\n'
+    program = f"[target]\n{own_nginx()}"
     # Only a fault puts the relay in the path.
     fault = '[[fault]]\nname = "f"\nkind = "slow"\ndelay = "1ms"\nat = "0s"\nfor = "10ms"'
     relayed = closed_loop(program + 'links = "proxy"', requests, get, fault)
     yield Feature(f"the relay, {size}", relayed, "direct", closed_loop(program, requests, get))
+
+
+def disks() -> Iterator[Feature]:
+    # Only a fault puts the data on Tally's file system.
+    fault = '[[fault]]\nname = "f"\nkind = "disk-slow"\ndelay = "1ms"\nat = "0s"\nfor = "10ms"'
+    for name, operation, size, count in [
+        ("appending 200 B", "append", 200, 5_000),
+        ("appending 1 MB", "append", 1_000_000, 50),
+        ("syncing 200 B", "sync", 200, 300),
+        ("creating and deleting", "create", 200, 1_000),
+    ]:
+        ours, host = (operations(count, [operation, "{{ folder }}", str(size)], more) for more in (fault, ""))
+        yield Feature(f"the fault disk, {name}", ours, "the host's", host)
+
+
+def switch(size: str, length: int, count: int) -> Iterator[Feature]:
+    """The setup runs in the namespace of the first node. It downloads what `transfers` has written."""
+    nodes = 'count = 2\n[target]\nlinks = "namespaces"'
+    direct, switched = (operations(count, ["get", f"{{{{ port.web-{node} }}}}", str(length)], nodes) for node in (0, 1))
+    yield Feature(f"the switch, {size}", switched, "direct", direct)
 
 
 def plans(ports: Ports, measure: str) -> Iterator[Feature]:
@@ -258,6 +296,15 @@ def stored_runs(ports: Ports, milliseconds: int) -> Iterator[Feature]:
     yield Feature(f"`check`, {10 * milliseconds:,} requests", check, "`report`", report)
 
 
+def verdicts(ports: Ports, requests: int) -> Iterator[Feature]:
+    """`check` does what a run does between its load and its verdict."""
+    run = closed_loop(url(ports.http1), requests, 'request = "GET /empty"')
+    name = f"judged-{requests}"
+    run = Command((*run.arguments, "--set", f"name={name}"), requests)
+    unpack = Command(("zstd", "-tq", f"runs-0/{name}/latest/trials/0001/history.jsonl.zst"), setup=run)
+    yield Feature(f"a verdict on {requests:,} requests", Command((TALLY, "check", name), setup=run), "`zstd -t`", unpack)
+
+
 def read_backs(ports: Ports, writes: int) -> Iterator[Feature]:
     def run(rest: str) -> Command:
         load = f'users = 4\niterations = {writes}\nrequest = "SET {{{{ id }}}} {{{{ id }}}}"'
@@ -276,6 +323,9 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
     yield from sessions(ports, 6_000 * scale)
     yield from transfers(ports, "1 KB", 1_000, 4_000 * scale)
     yield from transfers(ports, "1 MB", 1_000_000, 300 * scale)
+    yield from disks()
+    yield from switch("1 KB", 1_000, 2_000)
+    yield from switch("1 MB", 1_000_000, 200)
     for measure in ("10s", "10m" if is_quick else "1h"):
         yield from plans(ports, measure)
     for count in (10, 1_000):
@@ -290,6 +340,7 @@ def features(ports: Ports, is_quick: bool) -> Iterator[Feature]:
         yield from recordings(ports, count)
     for milliseconds in (100, 3_000):
         yield from stored_runs(ports, milliseconds)
+    yield from verdicts(ports, 100_000 * scale)
     for writes in (100, 2_000 * scale):
         yield from read_backs(ports, writes)
 
@@ -316,6 +367,11 @@ def measure(command: Command, tally: Path, runs: str) -> float:
         if not is_done:
             print(f"error: {' '.join(arguments)} failed: {errors.read().decode()}{output.read(2_000).decode()}", file=sys.stderr)
             sys.exit(2)
+    if command.is_operation:
+        result = Path(OPERATION_SECONDS)
+        seconds = float(result.read_text())
+        result.unlink()
+        return seconds
     return elapsed if command.is_elapsed else usage.ru_utime + usage.ru_stime
 
 
@@ -331,7 +387,7 @@ class Timings:
         arms = list(enumerate(self.binaries if command.arguments[0] == TALLY else self.binaries[:1]))
         if command.setup and command.setup not in self.prepared:
             self.prepared.add(command.setup)
-            for index, tally in arms:
+            for index, tally in enumerate(self.binaries):
                 measure(command.setup, tally, f"runs-{index}")
         seconds = self.seconds.setdefault(command, [[] for _ in arms])
         # They take turns to go first.
