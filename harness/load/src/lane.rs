@@ -82,6 +82,8 @@ pub(crate) struct Requests<'a> {
     dedicated_index: Option<usize>,
     /// The part of the load that this run sends.
     pub(crate) share: Share,
+    /// Its part of the connections of this process, which the threads of one run divide.
+    pub(crate) connection_share: Share,
     /// Set if it takes its iterations from those of all threads. `share` then divides only users and connections.
     pub(crate) pool: Option<Arc<Pool>>,
     /// The most iterations that its closed loop can have, in all shares; 0 for an open loop.
@@ -108,6 +110,7 @@ impl<'a> Requests<'a> {
                 numbers,
                 dedicated_index,
                 share,
+                connection_share: Share::ALL,
                 pool: None,
                 closed_total: closed.map_or(0, |closed| {
                     let load = loads.load(closed.load as u16);
@@ -132,8 +135,10 @@ impl<'a> Requests<'a> {
         let has_users = self.load().is_some_and(|load| self.loads.load(load).has_users);
         let is_pooled = threads > 1 && has_users && self.mode() != Loop::Open;
         let pool = is_pooled.then(|| Arc::new(Pool::new(self.share)));
-        self.share.split(threads).map(move |share| Self {
+        let shares = self.share.split(threads).zip(Share::ALL.split(threads));
+        shares.map(move |(share, connection_share)| Self {
             share,
+            connection_share,
             pool: pool.clone(),
             ..*self
         })
@@ -173,6 +178,7 @@ impl<'a> Requests<'a> {
             numbers,
             dedicated_index: None,
             share: Share::ALL,
+            connection_share: Share::ALL,
             pool: None,
             closed_total: 0,
             think: closed.map_or(0, |closed| closed.think),

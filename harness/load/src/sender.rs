@@ -136,6 +136,9 @@ impl Sender<'_> {
             realtime: self.options.realtime && requests.has_due_times(self.service),
             seed: self.plan.seed,
             connections_min: requests.share.len(connection.preconnect.into()) as usize,
+            connections_max: (requests.connection_share)
+                .len(self.options.connections_max as u64)
+                .max(1) as usize,
             connects_per_user: requests
                 .load()
                 .is_some_and(|load| !self.loads.load(load).connect.is_shared()),

@@ -1,6 +1,6 @@
 //! Divides a run of the generator among sending threads, as a load is divided among agents.
 //!
-//! Each thread has its own connections and sends every n-th request, or has every n-th user. The users of a closed loop take their
+//! Each thread has its part of the connections, and sends every n-th request, or has every n-th user. The users of a closed loop take their
 //! iterations from one [pool](crate::pool). So the requests and their numbers do not depend on the number of threads.
 //!
 //! In a profile of the smallest HTTP/1.1 reply, a request costs a sending thread 9.4 us, and all other threads 1.2 us.
@@ -16,6 +16,9 @@ use crate::lane::Requests;
 
 /// The requests per second that one thread is given by default. It can send about three times as many, but less punctually.
 const RATE_PER_THREAD: Rate = Rate::per_second(20_000);
+/// The fewest connections of a thread whose requests may have to wait for one. They wait even if another thread has one to spare,
+/// which among few connections would add to the service's latency.
+const MIN_CONNECTIONS_PER_THREAD: u32 = 64;
 
 /// What decides the number of threads, besides the requests.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +67,12 @@ impl Budget {
         };
         let connections = run.share.len(service.connection.max_connections.into()) as u32;
         let wanted = service.connection.threads.unwrap_or_else(by_rate);
-        wanted.min(users).min(connections).max(1)
+        let most = if users <= connections {
+            users
+        } else {
+            connections / MIN_CONNECTIONS_PER_THREAD
+        };
+        wanted.min(most).max(1)
     }
 }
 
@@ -111,7 +119,14 @@ mod tests {
             (fast, "users = 100, think = '1s'", 1),
             ("safety.max_rate = '40000/s'", "users = 100", 2),
             ("target.threads = 12", "rate = '100/s'", 12),
-            ("target.threads = 12\ntarget.connections = 2", "users = 100", 2),
+            ("target.threads = 12\ntarget.connections = 4", "users = 4", 4),
+            ("target.threads = 12\ntarget.connections = 4", "users = 100", 1),
+            ("target.threads = 12\ntarget.connections = 4", "rate = '100/s'", 1),
+            (
+                "target.threads = 12\ntarget.connections = 200",
+                "rate = '100/s'",
+                3,
+            ),
         ] {
             let load = format!("{load}, request = '/'");
             assert_eq!(
@@ -119,6 +134,20 @@ mod tests {
                 threads,
                 "{keys} {load}"
             );
+        }
+    }
+
+    #[test]
+    fn the_threads_together_have_the_connections_and_each_has_enough_for_its_users() {
+        for (threads, connections, users) in [(2, 3, 3), (3, 4, 4), (5, 9, 7), (3, 200, 900)] {
+            let keys = format!("target.threads = {threads}\ntarget.connections = {connections}");
+            divide(&keys, &format!("users = {users}, request = '/'"), |_, parts| {
+                let own = |part: &Requests<'_>| part.connection_share.len(connections);
+                assert_eq!(parts.len(), threads);
+                assert_eq!(parts.iter().map(own).sum::<u64>(), connections);
+                let has_enough = |part: &Requests<'_>| own(part) >= part.share.len(users);
+                assert!(users > connections || parts.iter().all(has_enough));
+            });
         }
     }
 
