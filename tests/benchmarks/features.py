@@ -6,7 +6,8 @@ Needs nginx, redis-server, curl, zstd, and what disk and network faults need. A 
 
 A feature that seems to have lost first gets six further rounds, and all its rounds count. With --quick the loads are
 shorter, so the start of the process is a larger part of each figure. `--dry-run` grows with the plan because it hashes
-the time of every request, and each scenario has its own threads and histograms.
+the time of every request, and each scenario has its own threads and histograms. The fault disk must see every write, so each
+system call costs at least one round trip through FUSE.
 """
 
 import argparse
