@@ -37,7 +37,7 @@ fn decode(commands: &[&str], replies: &[u8], chunk: usize) -> Option<String> {
     // Only the number of reports of progress depends on the chunks.
     Some(
         format!("{decoded:?}")
-            .replace("(1, Partial), ", "")
-            .replace("(1, Partial)", ""),
+            .replace("(1, Partial, []), ", "")
+            .replace("(1, Partial, [])", ""),
     )
 }
