@@ -28,8 +28,7 @@ pub(crate) enum Phase {
     Closed,
     Connecting,
     Open,
-    /// One side closed it at this time. If the server did, without a response, a reset may still arrive and show that it had not
-    /// read the request. If the client did, it waits for the server's close.
+    /// The server closed it at this time without a response; a reset may still arrive and show that it had not read the request.
     HalfClosed(u64),
 }
 

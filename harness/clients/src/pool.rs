@@ -7,7 +7,7 @@ mod owned;
 mod websockets;
 
 use std::io;
-use std::net::{Shutdown, SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
@@ -109,8 +109,6 @@ pub(crate) struct Pool {
     lifetime_ns: Option<u64>,
     /// The token of the connection that was last drained for another pool.
     yielded_token: Option<u64>,
-    /// The token of the connection that was last [handed over](Self::hand_over).
-    handed_over_token: Option<u64>,
     /// How many slots are [`Phase::Connecting`].
     pub(crate) connecting: usize,
     pub(crate) handshakes: Option<Handshakes>,
@@ -140,7 +138,6 @@ impl Pool {
                 .connection_lifetime
                 .map(|lifetime| lifetime.as_nanos() as u64),
             yielded_token: None,
-            handed_over_token: None,
             connecting: 0,
             handshakes,
             quota,
@@ -293,41 +290,24 @@ impl Pool {
     }
 
     /// Gives up connections for other pools that are waiting; `has_due_request` says that a request of this one is due.
-    pub(crate) fn yield_connections(&mut self, has_due_request: bool, now: u64) {
-        if self.spare_capacity() > 0
-            && self.is_gone(self.handed_over_token)
+    pub(crate) fn yield_connections(&mut self, has_due_request: bool) {
+        while self.spare_capacity() > 0
             && self.quota.should_yield(has_due_request)
             && let Some(slot) = self.oldest(List::Idle)
         {
-            return self.hand_over(slot, now);
+            self.close(slot);
         }
         // A multiplexed connection may never become idle by itself. One is drained at a time.
         if self.spare_capacity() > 0
-            && self.is_gone(self.handed_over_token)
-            && self.is_gone(self.yielded_token)
+            && self
+                .yielded_token
+                .is_none_or(|token| self.slot_of(token).is_none())
             && self.quota.should_yield(true)
             && let Some(slot) = self.oldest(List::Shared)
         {
             self.slots[slot as usize].is_draining = true;
             self.yielded_token = Some(self.slots[slot as usize].token(slot));
             self.move_to_list(slot, None);
-        }
-    }
-
-    fn is_gone(&self, token: Option<u64>) -> bool {
-        token.is_none_or(|token| self.slot_of(token).is_none())
-    }
-
-    /// Closes our half of an empty connection. Another pool gets its place only when the server has closed the other half: until
-    /// then the server counts it, and would refuse the next if its limit is the same as ours.
-    fn hand_over(&mut self, slot: u32, now: u64) {
-        let connection = &mut self.slots[slot as usize];
-        if (connection.stream.as_ref()).is_some_and(|stream| stream.shutdown(Shutdown::Write).is_ok()) {
-            connection.phase = Phase::HalfClosed(now);
-            self.handed_over_token = Some(connection.token(slot));
-            self.move_to_list(slot, None);
-        } else {
-            self.close(slot);
         }
     }
 
@@ -351,8 +331,6 @@ impl Pool {
         let has_room = connection.has_room();
         if !connection.in_flight.is_empty() {
             self.move_to_list(slot, has_room.then_some(List::Shared));
-        } else if self.yielded_token == Some(connection.token(slot)) {
-            self.hand_over(slot, now);
         } else if !has_room {
             self.close(slot);
         } else if self.list_by_slot[slot as usize] != Some(List::Idle) {

@@ -292,7 +292,7 @@ impl<'a> Sender<'a> {
 
         // No send is near: use the time for housekeeping, then choose the cheapest way to wait.
         let has_due_request = false;
-        self.pool.yield_connections(has_due_request, now);
+        self.pool.yield_connections(has_due_request);
         self.open_spare_connection(due, now);
         let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
         let spin_start = due.map(|due| due - spin);

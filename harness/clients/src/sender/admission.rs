@@ -28,10 +28,11 @@ impl Sender<'_> {
 
     /// Sends what is due, and trades connections with the other pools that share the limit.
     pub(super) fn admit(&mut self) {
-        let next = [self.next_request().map(|(due, _)| due), self.next_follow_up()];
-        let now = self.clock.now();
-        let has_due_request = next.into_iter().flatten().any(|due| due <= now);
-        self.pool.yield_connections(has_due_request, now);
+        let clock = self.clock;
+        let is_due = |due: Option<u64>| due.is_some_and(|due| due <= clock.now());
+        let has_due_request =
+            is_due(self.next_request().map(|(due, _)| due)) || is_due(self.next_follow_up());
+        self.pool.yield_connections(has_due_request);
         // While connections are short, requests that have begun go first, or they would never get one.
         if self.blocked_since.is_some() {
             while self.send_follow_up() {}
@@ -41,7 +42,7 @@ impl Sender<'_> {
             self.send_follow_up();
         }
         self.flush_held();
-        if self.blocked_since.is_none() && self.next_follow_up().is_none_or(|due| due > self.clock.now()) {
+        if self.blocked_since.is_none() && !is_due(self.next_follow_up()) {
             self.pool.stop_waiting();
         }
     }

@@ -9,7 +9,7 @@ use crate::response::Response;
 use crate::sent::Failure;
 use crate::supply::Supply;
 
-/// How long a reset may take to follow the server's close, or that close to follow ours.
+/// How long a reset may take to follow a close.
 const RESET_DELAY_NS: u64 = 250_000_000;
 
 impl Sender<'_> {

@@ -1,7 +1,7 @@
 //! Connections and request rate: what a server sees of them, across all runs that share the limits.
 
 use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -139,7 +139,6 @@ fn runs_share_the_connections() {
                     hold_until(Instant::now() + 2 * MS);
                     stream.write_all(OK).unwrap();
                 }
-                let _ = stream.shutdown(Shutdown::Write);
             });
         }
     });
@@ -163,43 +162,6 @@ fn runs_share_the_connections() {
         }
     });
     assert_eq!(most.load(Ordering::SeqCst), 2);
-}
-
-/// A server that takes a while to close, as PostgreSQL does, would otherwise have more connections than the limit.
-#[test]
-fn a_connection_passes_to_another_run_only_when_the_server_has_closed_it() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    let overlaps = Arc::new(AtomicUsize::new(0));
-    let seen = Arc::clone(&overlaps);
-    thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            while stream.read(&mut [0; 4096]).unwrap_or(0) > 0 {
-                hold_until(Instant::now() + MS);
-                stream.write_all(OK).unwrap();
-            }
-            let closing = Timespec::try_from(10 * MS).unwrap();
-            let has_next = poll(&mut [PollFd::new(&listener, PollFlags::IN)], Some(&closing)).unwrap();
-            seen.fetch_add(has_next, Ordering::SeqCst);
-        }
-    });
-    let options = Options {
-        mode: closed(1),
-        limits: Limits::new(f64::INFINITY, 1),
-        ..options(address)
-    };
-    thread::scope(|scope| {
-        for _ in 0..2 {
-            scope.spawn(|| {
-                let report = send(&options, &schedule(address, 15, Duration::ZERO));
-                assert!(report.requests.iter().all(|request| request.status == 200));
-            });
-        }
-    });
-
-    // A run that has ended does not wait, and no run waits for a server that the machine holds up for long.
-    let overlaps = overlaps.load(Ordering::SeqCst);
-    assert!(overlaps <= 3, "{overlaps}");
 }
 
 /// Two closed loops and their redirects together keep to the rate.
