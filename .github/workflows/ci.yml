@@ -34,17 +34,17 @@ jobs:
             stages: format lint-scripts site deny clippy doc without-platform
             full: fuzz mutants
           - name: tests
-            stages: test bench etcd-client
-            full: test-long crowded
+            stages: test bench
+            full: test-long etcd-client crowded
           - name: services
-            stages: build interpreters simulation demo standbys package leaks
-            full: catalog zoo known-bugs services
+            stages: build demo standbys leaks
+            full: interpreters simulation package catalog zoo known-bugs services
           - name: containers
             stages: build kind-image kind-up kind-workload container compose kind-pods kind-down leaks
             full: kind-autoscalers kind-sockets
           - name: platform
-            stages: build interpreters functions handlers kind-image kind-up kind-platform kind-cleanup kind-down leaks
-            full: kind-scaling kind-fixture kind-installed
+            stages: build functions kind-image kind-up kind-platform kind-cleanup kind-down leaks
+            full: interpreters handlers kind-scaling kind-fixture kind-installed
     runs-on: ubuntu-24.04
     # The stages need root on Debian 12, with FUSE, namespaces and a Docker whose containers' processes they can see.
     container:
