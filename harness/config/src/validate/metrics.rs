@@ -141,6 +141,10 @@ fn visibility_help(experiment: &Experiment, expectation: &Expectation) -> Option
 fn describe_unavailable(unavailable: Metric, subject: Subject) -> (String, &'static str) {
     let name = unavailable.name();
     match subject {
+        Subject::Plugin => (
+            format!("`{name}` is not measured for Tally's platform"),
+            "it describes a service that [target] or [[program]] names: remove this",
+        ),
         Subject::Service if unavailable.is_available_for(Subject::Workload) => (
             format!("`{name}` is only measured for Tally's platform and for workloads on Kubernetes"),
             "Tally cannot see how a plain service scales: name its `workload` in [target], or remove this",

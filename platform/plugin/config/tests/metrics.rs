@@ -66,6 +66,14 @@ fn a_metric_is_refused_if_the_target_does_not_report_it() {
     }
 }
 
+#[test]
+fn a_metric_of_services_is_not_called_one_of_the_platform() {
+    assert_eq!(
+        refusal(PLATFORM, "iterations > 0", "").unwrap(),
+        "`iterations` is not measured for Tally's platform"
+    );
+}
+
 fn check(that: &str, measurable: [bool; 3]) {
     for (file, measurable) in targets().iter().zip(measurable) {
         let refused = refusal(file, that, "");
