@@ -214,7 +214,7 @@ pub struct Timeline {
 impl Timeline {
     /// The timeline of a trial, up to its last request or sample.
     pub fn of(trial: &TrialReport) -> Self {
-        let last_sample_at = trial.samples.last().map_or(0.0, |sample| sample.at as f64 / 1e9);
+        let last_sample_at = trial.samples.last().map_or(0.0, |sample| sample.at.as_secs_f64());
         Self {
             started: trial.started,
             ..Self::until(
@@ -231,7 +231,7 @@ impl Timeline {
             .and_then(TrialReport::measure_phase)
             .into_iter()
             .flat_map(|span| {
-                let (from, to) = (span.from as f64 / 1e9, span.to as f64 / 1e9);
+                let (from, to) = (span.from.as_secs_f64(), span.to.as_secs_f64());
                 [(0.0, from.min(end)), (to.min(end), end)]
             });
         let faults = trial.into_iter().flat_map(|trial| &trial.faults).take(MAX_BANDS);

@@ -89,8 +89,7 @@ impl Event {
     }
 
     pub(crate) fn time(&self) -> String {
-        self.at
-            .map_or_else(|| "start-up".to_owned(), |at| unit::moment(at.0))
+        self.at.map_or_else(|| "start-up".to_owned(), unit::moment)
     }
 }
 

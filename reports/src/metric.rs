@@ -101,17 +101,24 @@ pub(crate) const PROGRAM_METRICS: [ComparedMetric; 2] = [
 
 /// The CPU use in the whole seconds of the measure phase, for each request that succeeded.
 fn cpu_per_request(trial: &TrialReport) -> Option<f64> {
-    const SECOND: u64 = 1_000_000_000;
     let window = trial.summary.window("")?;
     let from = window.spans.first()?.from;
-    let seconds = from.div_ceil(SECOND) as usize..((from + window.length) / SECOND) as usize;
+    let seconds = Window {
+        from,
+        to: from + window.length,
+    }
+    .whole_seconds();
     let mut cpus = 0.0;
     for program in &trial.summary.programs {
-        let percents = program.cpu_percent.iter().take(seconds.end).skip(seconds.start);
+        let percents = program
+            .cpu_percent
+            .iter()
+            .take(seconds.end as usize)
+            .skip(seconds.start as usize);
         cpus += percents.clone().sum::<u64>() as f64 / 100.0 / percents.len() as f64;
     }
     // Without a whole second or a success the result is no number, and a program that never ran has no ratio.
-    Some(cpus * SECOND as f64 / window.goodput()?).filter(|nanos| nanos.is_normal())
+    Some(cpus * 1e9 / window.goodput()?).filter(|nanos| nanos.is_normal())
 }
 
 /// The metrics of trials with faults.

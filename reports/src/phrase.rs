@@ -91,6 +91,10 @@ fn link(RecordedLink { caller, callee }: RecordedLink<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tally_history::TrialTime;
+
     use super::*;
 
     #[test]
@@ -118,7 +122,8 @@ mod tests {
                 "partition on connections from n2 to n1, to n2",
             ),
         ] {
-            let mut fault = FaultRecord::planned("fault", kind, role, 0, 1);
+            let mut fault =
+                FaultRecord::planned("fault", kind, role, TrialTime::START, Duration::from_nanos(1));
             fault.target = target.to_owned();
             assert_eq!(describe_fault(&fault), expected);
         }

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use serde_json::Value;
-use tally_history::{Extra, RunReader, TrialReader};
+use tally_history::{Extra, RunReader, TrialReader, TrialTime};
 
 use crate::arm::{Arm, ArmTrials, ComparedRun};
 use crate::comparison::Comparison;
@@ -34,7 +34,7 @@ pub trait Sections: Debug + Sync {
     fn comparison(&self, _doc: &mut Document, _comparison: &Comparison, _arms: &[ArmTrials<'_>]) {}
 
     /// The number of ready workers at a time, if that is known.
-    fn ready_workers(&self, _trial: &TrialReport, _nanos: u64) -> Option<f64> {
+    fn ready_workers(&self, _trial: &TrialReport, _at: TrialTime) -> Option<f64> {
         None
     }
 

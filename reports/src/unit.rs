@@ -1,5 +1,9 @@
 //! Formats numbers for reading: three significant digits, a unit, commas between thousands.
 
+use std::time::Duration;
+
+use tally_history::TrialTime;
+
 /// `41.2 ms`, `911 ms`, `4.21 s`, `2 min 05 s`; three significant digits below 100 s.
 pub fn nanos(nanos: u64) -> String {
     const UNITS: [(f64, &str); 4] = [(1.0, "ns"), (1e3, "\u{b5}s"), (1e6, "ms"), (1e9, "s")];
@@ -24,9 +28,14 @@ pub fn nanos(nanos: u64) -> String {
     format!("{} {name}", digits(nanos as f64 / unit))
 }
 
+/// A length of time, as [`nanos`] writes it.
+pub fn length(length: Duration) -> String {
+    nanos(tally_base::nanos(length))
+}
+
 /// A moment since the trial began, to the millisecond: `30.002 s`.
-pub fn moment(nanos: u64) -> String {
-    format!("{:.3} s", nanos as f64 / 1e9)
+pub fn moment(at: TrialTime) -> String {
+    format!("{:.3} s", at.as_secs_f64())
 }
 
 /// Three significant digits without trailing zeros after the point, never an exponent.

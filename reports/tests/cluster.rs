@@ -1,6 +1,6 @@
 //! The section on a cluster.
 
-use tally_history::{ClusterSummary, Failover, Link, RoleObservation, RolePeriod};
+use tally_history::{ClusterSummary, Failover, Link, RoleObservation, RolePeriod, TrialTime};
 use tally_reports::{html, text};
 
 use crate::render::OPTIONS;
@@ -12,12 +12,12 @@ const SECOND: u64 = 1_000_000_000;
 fn no_leader_two_leaders_links_and_the_failover_are_shown() {
     let period = |(from, until, holders): (u64, Option<u64>, &[&str])| RolePeriod {
         seen: RoleObservation {
-            at: from * SECOND,
+            at: TrialTime::from_secs(from),
             role: "leader".into(),
             holders: holders.iter().map(ToString::to_string).collect(),
             ..RoleObservation::default()
         },
-        until: until.map(|until| until * SECOND),
+        until: until.map(TrialTime::from_secs),
         is_leader: true,
     };
     let mut report = synthetic::run(30);

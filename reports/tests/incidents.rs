@@ -17,13 +17,13 @@ fn every_format_has_the_outage_its_telling_line_and_its_log() {
         text: "writes failed for good".to_owned(),
         is_decisive: true,
         span: Some(Window {
-            from: 30 * SECOND,
-            to: 70 * SECOND,
+            from: TrialTime(30 * SECOND),
+            to: TrialTime(70 * SECOND),
         }),
         deadline: Some(TrialTime(65 * SECOND)),
         overtime: Some(Window {
-            from: 60 * SECOND,
-            to: 70 * SECOND,
+            from: TrialTime(60 * SECOND),
+            to: TrialTime(70 * SECOND),
         }),
         events: vec![
             line("mere chatter"),

@@ -1,6 +1,6 @@
 //! The page of a run opens with an overview, has the rest behind links, and shows values under the pointer.
 
-use tally_history::{Breakdown, Group};
+use tally_history::{Breakdown, Group, TrialTime};
 use tally_reports::{Claim, ClaimState, ClaimSubject, ExpectedLatency, MAX_PAGE_BYTES, Reason, RunReport};
 
 use crate::browser::{browser, inspect};
@@ -89,8 +89,8 @@ fn eight_hours_with_a_fault_every_minute_make_a_small_page() {
     let faults = &mut report.trials[0].faults;
     *faults = vec![faults[0].clone(); 480];
     for (minute, fault) in (0..).zip(faults) {
-        fault.effective.as_mut().unwrap().at = minute * 60 * SECOND;
-        fault.healed.as_mut().unwrap().at = (minute * 60 + 5) * SECOND;
+        fault.effective.as_mut().unwrap().at = TrialTime::from_secs(minute * 60);
+        fault.healed.as_mut().unwrap().at = TrialTime::from_secs(minute * 60 + 5);
     }
 
     let page = html(&report).unwrap();

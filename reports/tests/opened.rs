@@ -1,6 +1,8 @@
 //! Every kind of page, opened in a browser.
 
-use tally_history::{WorkloadRise, WorkloadSummary};
+use std::time::Duration;
+
+use tally_history::{TrialTime, WorkloadRise, WorkloadSummary};
 use tally_reports::{Comparison, RunReport, Text, to_html};
 
 use crate::browser::{WINDOWS, assert_nothing_clipped, browser, clipped, inspect};
@@ -28,7 +30,7 @@ fn of_service() -> RunReport {
 
 fn of_workload() -> RunReport {
     let mut report = of_service();
-    let second = |seconds: u64| Some(seconds * 1_000_000_000);
+    let second = |seconds: u64| Some(TrialTime::from_secs(seconds));
     report.trials[0].workload = Some(WorkloadSummary {
         workload: "shop-of-a-long-name/deployment/checkout-with-a-long-name".into(),
         endpoint: "http://checkout.shop-of-a-long-name.svc:8080/".into(),
@@ -48,15 +50,15 @@ fn of_workload() -> RunReport {
                 second(29),
             ],
             image_there: None,
-            metric_age: second(15),
-            bound: second(1),
+            metric_age: Some(Duration::from_secs(15)),
+            bound: Some(1_000_000_000),
             latency_affected: true,
             ..WorkloadRise::default()
         }],
         sizes: vec![
-            (0, [2, 2, 2]),
-            (17_000_000_000, [14, 2, 2]),
-            (24_000_000_000, [14, 14, 14]),
+            (TrialTime::START, [2, 2, 2]),
+            (TrialTime::from_secs(17), [14, 2, 2]),
+            (TrialTime::from_secs(24), [14, 14, 14]),
         ],
         pod_seconds: 240.0,
         flaps: 1,

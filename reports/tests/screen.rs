@@ -1,6 +1,6 @@
 //! The summary of one screen, and the page that opens with the evidence.
 
-use tally_history::{ClusterSummary, Loss, Step};
+use tally_history::{ClusterSummary, Loss, Step, TrialTime};
 use tally_reports::{Options, RunReport, Violation, html};
 
 use crate::golden::golden;
@@ -24,8 +24,8 @@ fn unsafe_run() -> RunReport {
         node: Some("db-1".into()),
         faults: vec!["kill-leader".into()],
         count: 17,
-        from: 16_000_000_000,
-        to: 18_000_000_000,
+        from: TrialTime::from_secs(16),
+        to: TrialTime::from_secs(18),
     }];
     let write = Step {
         action: "write".into(),

@@ -1,6 +1,6 @@
 //! Every form of a report follows the same rules on which numbers may be shown.
 
-use tally_history::{Draw, InvalidReason, TrialValidity};
+use tally_history::{Draw, InvalidReason, TrialTime, TrialValidity};
 use tally_reports::{Arm, Comparison, RunReport, Significance};
 
 use crate::arms::arm;
@@ -154,7 +154,7 @@ fn a_trial_that_began_with_other_pods_is_not_compared() {
     let mut arms = [arm("hpa", 1.0, 6), arm("kalman", 0.4, 6)];
     let begin = |run: &mut tally_reports::ComparedRun, pods| {
         run.report.trials[0].workload = Some(tally_history::WorkloadSummary {
-            sizes: vec![(0, [pods; 3])],
+            sizes: vec![(TrialTime::START, [pods; 3])],
             ..Default::default()
         });
     };

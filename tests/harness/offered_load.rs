@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use tally_history::TrialTime;
+
 use super::flow::{UNHURRIED, says};
 use super::mock_server::{HANG_UP, MockServer, response};
 use super::program::{Sandbox, in_turns};
@@ -84,7 +86,7 @@ fn each_user_starts_at_its_own_time_and_returns_its_own_cookie() {
             |line| {
                 assert!(!format!("{line:?}").contains("session-8f3"), "{line:?}");
                 if let tally_history::Line::Request(record) = line
-                    && record.op.intended < 50_000_000
+                    && record.op.intended < TrialTime(50_000_000)
                 {
                     early.insert(record.op.intended);
                 }

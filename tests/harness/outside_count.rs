@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use tally_history::{Counts, Quantiles, Summary, Window, WindowSummary};
+use tally_history::{Counts, Quantiles, Summary, TrialTime, Window, WindowSummary};
 
 use super::mock_server::{HANG_UP, MockServer, response};
 use super::program::{Sandbox, service_turn};
@@ -21,8 +21,8 @@ use super::scenarios::parts;
 
 const SECOND: u64 = 1_000_000_000;
 const MEASURE: Window = Window {
-    from: SECOND / 2,
-    to: 2 * SECOND,
+    from: TrialTime(SECOND / 2),
+    to: TrialTime(2 * SECOND),
 };
 
 /// Each kind of load. `@` is the start of its paths; those without one send `POST @/0`.
@@ -240,9 +240,9 @@ fn pair(sandbox: &Sandbox, load: usize, log: &mut Vec<Entry>) -> Vec<Exchange> {
         }
         exchanges.push(Exchange {
             entry: take(done.bytes_received as usize),
-            due: record.op.intended,
-            sent,
-            done: timing.done.or(timing.gave_up).unwrap(),
+            due: record.op.intended.0,
+            sent: sent.0,
+            done: timing.done.or(timing.gave_up).unwrap().0,
         });
     }
     exchanges
@@ -261,14 +261,14 @@ impl Run {
         let is_inside = |exchange: &&Exchange| {
             spans
                 .iter()
-                .any(|span| (span.from..span.to).contains(&exchange.due))
+                .any(|span| (span.from.0..span.to.0).contains(&exchange.due))
         };
         self.exchanges.iter().filter(is_inside).collect()
     }
 
     fn successes_in(&self, span: Window) -> u64 {
         let is_inside =
-            |exchange: &&Exchange| exchange.succeeded() && (span.from..span.to).contains(&exchange.done);
+            |exchange: &&Exchange| exchange.succeeded() && (span.from.0..span.to.0).contains(&exchange.done);
         self.exchanges.iter().filter(is_inside).count() as u64
     }
 }
@@ -354,23 +354,23 @@ fn assert_figures(run: &Run, kinds: &[&str]) {
     let (measure, measured) = (run.window("always"), run.due_in(&[MEASURE]));
     assert_counted(&measure.counts, &measure.statuses, &measure.latency, &measured);
     if !kinds.iter().all(|kind| kind.contains("iterations")) {
-        assert_rate(measure.rate().unwrap(), measured.len(), MEASURE.length());
+        assert_rate(measure.rate().unwrap(), measured.len(), MEASURE.nanos());
         assert_rate(
             measure.goodput().unwrap(),
             run.successes_in(MEASURE) as usize,
-            MEASURE.length(),
+            MEASURE.nanos(),
         );
     }
 
     for second in &run.summary.seconds {
         let span = Window {
-            from: second.second * SECOND,
-            to: (second.second + 1) * SECOND,
+            from: TrialTime(second.second * SECOND),
+            to: TrialTime((second.second + 1) * SECOND),
         };
         let due = run.due_in(&[span]);
         let successes = due.iter().filter(|exchange| exchange.succeeded()).count() as u64;
         let has_arrived =
-            |it: &&Exchange| it.entry.status.is_some() && (span.from..span.to).contains(&it.done);
+            |it: &&Exchange| it.entry.status.is_some() && (span.from.0..span.to.0).contains(&it.done);
         let responses = run.exchanges.iter().filter(has_arrived).count() as u64;
         assert_eq!(
             [second.answered, second.completed],
@@ -393,14 +393,14 @@ fn assert_figures(run: &Run, kinds: &[&str]) {
             assert_eq!(group.counts.offered, 30);
         }
         if !kind.contains("iterations") {
-            assert_rate(group.rate, own.len(), MEASURE.length());
+            assert_rate(group.rate, own.len(), MEASURE.nanos());
         } else if kind.contains("rate") {
             assert_rate(group.rate, 20, SECOND);
         } else if !own.is_empty() {
             // It ran until its last response, and at most until its next request would have been due.
             let last = all().map(|it| it.done).max().unwrap();
             let [shortest, longest] = [last, last + last / (all().count() as u64 - 1) + SECOND / 10]
-                .map(|end| end.min(MEASURE.to) - MEASURE.from);
+                .map(|end| end.min(MEASURE.to.0) - MEASURE.from.0);
             let length = (own.len() as f64 * SECOND as f64 / group.rate) as u64;
             assert!(
                 (shortest - 1_000..=longest + 1_000).contains(&length),
@@ -429,7 +429,7 @@ fn assert_downtime(run: &Run) {
         let (due, impact) = (run.due_in(&window.spans), during.spans[0]);
         let untouched = due
             .iter()
-            .filter(|it| it.done < impact.from || it.due >= impact.to)
+            .filter(|it| it.done < impact.from.0 || it.due >= impact.to.0)
             .count();
         assert!(
             (untouched..=due.len()).contains(&(window.counts.sent as usize)),
@@ -437,10 +437,13 @@ fn assert_downtime(run: &Run) {
         );
     }
     let caught = run.due_in(&[Window {
-        from: 0,
+        from: TrialTime::START,
         to: MEASURE.from,
     }]);
-    let from_warm_up = caught.iter().filter(|it| it.done >= during.spans[0].from).count() as u64;
+    let from_warm_up = caught
+        .iter()
+        .filter(|it| it.done >= during.spans[0].from.0)
+        .count() as u64;
     let measured = run.window("always").counts.sent;
     assert!((measured..=measured + from_warm_up).contains(&(during.counts.sent + steady.counts.sent)));
 

@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::Value;
+use tally_history::TrialTime;
 
 use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
@@ -418,10 +419,15 @@ fn a_step_is_due_after_the_think_time_and_users_follow_their_stages() {
     let (sandbox, server) = (Sandbox::new(), MockServer::on("127.0.0.1:0", |_| reply(200, "")));
     run(&sandbox, &server, load, &[]).expect_of_run(0);
     let records = protocols::requests(&sandbox, 0);
-    assert_eq!(records[0].op.intended, 200 * MS);
+    assert_eq!(records[0].op.intended, TrialTime(200 * MS));
     for iteration in records.chunks(3) {
-        let pause = |step: usize| iteration[step + 1].op.intended - iteration[step].done.timing.done.unwrap();
-        assert!(iteration[0].op.intended < 600 * MS);
+        let pause = |step: usize| {
+            iteration[step + 1]
+                .op
+                .intended
+                .nanos_since(iteration[step].done.timing.done.unwrap())
+        };
+        assert!(iteration[0].op.intended < TrialTime(600 * MS));
         assert!((10 * MS + 1..30 * MS).contains(&pause(0)));
         assert_eq!(pause(1), 7 * MS);
     }

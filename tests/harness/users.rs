@@ -127,7 +127,7 @@ fn starts(sandbox: &Sandbox) -> BTreeMap<usize, BTreeMap<u32, u64>> {
         {
             let users = starts.entry(record.op.load.into()).or_default();
             let start = users.entry(iteration.user).or_insert(u64::MAX);
-            *start = iteration.began.min(*start);
+            *start = iteration.began.0.min(*start);
         }
     })
     .unwrap();

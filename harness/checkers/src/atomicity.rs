@@ -6,7 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_history::{Cause, CheckResult, Coverage, Doubt, FaultRecord, Found, Line, Metric, Result};
+use tally_history::{
+    Cause, CheckResult, Coverage, Doubt, FaultRecord, Found, Line, Metric, Result, TrialTime,
+};
 
 use crate::checker::{Checker, Trial};
 use crate::durability::steps;
@@ -18,11 +20,11 @@ pub(crate) struct Atomicity {
     /// The ids of the writes, by what was found.
     writes: BTreeMap<Found, BTreeSet<u64>>,
     /// The id of each request whose connection was reset, and when it was sent.
-    resets: Vec<(u64, u64)>,
+    resets: Vec<(u64, TrialTime)>,
 }
 
 /// Whether a fault had ended a process at that time. A relay or a proxy then resets writes that reach no service.
-fn is_down(faults: &[FaultRecord], at: u64) -> bool {
+fn is_down(faults: &[FaultRecord], at: TrialTime) -> bool {
     faults.iter().any(|fault| {
         fault.recorded_kind().ends_process()
             && fault.effective.as_ref().is_some_and(|effect| effect.at < at)
@@ -137,6 +139,8 @@ impl Atomicity {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tally_history::Effect;
 
     use super::*;
@@ -149,12 +153,16 @@ mod tests {
             ("kill", 21, false),
             ("reset", 15, false),
         ] {
-            let mut fault = FaultRecord::planned("f", kind, "store", 10, 10);
-            [fault.effective, fault.healed] = [10, 20].map(|at| {
+            let mut fault = FaultRecord::planned("f", kind, "store", TrialTime(10), Duration::from_nanos(10));
+            [fault.effective, fault.healed] = [10, 20].map(TrialTime).map(|at| {
                 let evidence = String::new();
                 Some(Effect { at, evidence })
             });
-            assert_eq!(is_down(&[fault], sent), expected, "{kind}, sent at {sent}");
+            assert_eq!(
+                is_down(&[fault], TrialTime(sent)),
+                expected,
+                "{kind}, sent at {sent}"
+            );
         }
     }
 }

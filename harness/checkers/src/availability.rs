@@ -63,10 +63,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     let promises = promises.unwrap_or(Promises::UNSTATED);
     Ok(Box::new(Availability {
         applies: needs_recovery && is_record_complete,
-        time_allowed: promises
-            .recovery
-            .or(contract.outage_limit)
-            .map(Duration::from_nanos),
+        time_allowed: promises.recovery.or(contract.outage_limit),
         has_error_budget: promises
             .loads
             .iter()
@@ -108,8 +105,8 @@ impl Availability {
     /// Notes an error that no stall of the machine explains. A fault that caused no outage does not excuse it.
     fn note_error(&mut self, at: TrialTime) {
         let excuses = |fault: &FaultRecord| {
-            let end = fault.end().map_or(TrialTime::NEVER, TrialTime);
-            let excused = TrialTime(fault.planned)..=end + self.time_allowed.unwrap_or(Duration::MAX);
+            let end = fault.end().unwrap_or(TrialTime::NEVER);
+            let excused = fault.planned..=end + self.time_allowed.unwrap_or(Duration::MAX);
             excused.contains(&at) && fault.effective.is_some() && !fault.had_no_outage()
         };
         self.has_unexcused_error = self.has_unexcused_error || !self.faults.iter().any(excuses);
@@ -183,10 +180,10 @@ impl Checker for Availability {
 
         match line {
             Line::Request(RequestRecord { op, done }) => {
-                let due = TrialTime(op.intended);
+                let due = op.intended;
                 if let Some(cause) = done.outage_cause() {
                     if cause != Cause::Timeout {
-                        self.note_error(done.timing.done.or(done.timing.gave_up).map_or(due, TrialTime));
+                        self.note_error(done.timing.done.or(done.timing.gave_up).unwrap_or(due));
                     }
                     let last = self.last_failures.entry(op.load).or_default();
                     *last = (due, op.id).max(*last);
@@ -204,7 +201,7 @@ impl Checker for Availability {
                 }
             }
             Line::ReadBack(read) if read.unreadable => {
-                self.note_error(TrialTime(read.sent.unwrap_or(read.at)));
+                self.note_error(read.sent.unwrap_or(read.at));
             }
             Line::ReadBack(_) | Line::Extra(_) | Line::Plugin(_) => {}
         }
@@ -239,7 +236,7 @@ impl Checker for Availability {
         let text = worst.row.text.clone();
         let doubt = if worst.row.lapse == Some(Lapse::Proven) && is_direct {
             if !self.has_unexcused_error {
-                report.stall_overrun = Some(self.stall_overrun(worst).as_nanos() as u64);
+                report.stall_overrun = Some(self.stall_overrun(worst));
             }
             report
                 .anomalies

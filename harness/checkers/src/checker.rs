@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tally_history::{
     CheckResult, Completion, Contract, Coverage, Doubt, FaultRecord, Line, Observed, Op, Plugin, ReadBack,
-    RegisterOp, RequestRecord, Result, Step, Transcript, TrialReader, read_history,
+    RegisterOp, RequestRecord, Result, Step, Transcript, TrialReader, TrialTime, read_history,
 };
 
 use crate::report::CheckReport;
@@ -158,7 +158,7 @@ impl<'a> Trial<'a> {
     /// when it was last read.
     pub(crate) fn fault_coverage(
         &self,
-        witnessed_writes: impl Iterator<Item = (u64, u64)>,
+        witnessed_writes: impl Iterator<Item = (TrialTime, TrialTime)>,
         remedy: &str,
     ) -> Option<Coverage> {
         if self.faults.is_empty() {
@@ -166,15 +166,15 @@ impl<'a> Trial<'a> {
         }
         let spans = self.faults_under_load().filter_map(|fault| {
             let begin = fault.effective.as_ref()?.at;
-            let planned_end = fault.planned.saturating_add(fault.duration);
-            Some((begin, begin.max(planned_end), &fault.name))
+            Some((begin, begin.max(fault.planned_end()), &fault.name))
         });
         let spans: Vec<_> = spans.collect();
 
         // The starts and ends of the faults divide the trial into intervals. Counting by interval avoids storing each write.
-        let mut boundaries: Vec<u64> = spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
+        let mut boundaries: Vec<TrialTime> =
+            spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
         boundaries.sort_unstable();
-        let interval_of = |at: u64| boundaries.partition_point(|moment| *moment <= at);
+        let interval_of = |at: TrialTime| boundaries.partition_point(|moment| *moment <= at);
         let mut acknowledgements = vec![0_u64; boundaries.len() + 1];
         let mut last_reads = acknowledgements.clone();
         for (at, last_read) in witnessed_writes {
@@ -204,11 +204,10 @@ impl<'a> Trial<'a> {
     }
 
     /// The doubt that a fault tested nothing, if it was due to end before the first write was acknowledged.
-    pub fn untested_fault_doubt(&self, first_acknowledged: u64) -> Option<Doubt> {
+    pub fn untested_fault_doubt(&self, first_acknowledged: TrialTime) -> Option<Doubt> {
         let fault = self.faults_under_load().find(|fault| {
-            let end = fault.planned.saturating_add(fault.duration);
             let effective = fault.effective.as_ref();
-            effective.is_some_and(|effect| effect.at.max(end) <= first_acknowledged)
+            effective.is_some_and(|effect| effect.at.max(fault.planned_end()) <= first_acknowledged)
         })?;
         Some(
             Doubt::new(

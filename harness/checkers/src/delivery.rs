@@ -5,7 +5,7 @@ mod rules;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{
-    CheckResult, Coverage, Deliveries, Doubt, FaultRecord, Line, Listening, Metric, Result, Window,
+    CheckResult, Coverage, Deliveries, Doubt, FaultRecord, Line, Listening, Metric, Result, TrialTime, Window,
 };
 
 use self::rules::{Findings, Kind, Violation};
@@ -163,7 +163,7 @@ fn finding(name: &str, kind: Kind, violations: &[Violation], trial: &Trial<'_>) 
     first.truncate(EXAMPLES);
     let ops = |violation: &Violation| [Some(violation.op), violation.other, Some(violation.socket.into())];
     let cited = trial.fetch(&first.iter().flat_map(ops).flatten().collect::<BTreeSet<_>>())?;
-    let seconds = |nanos: u64| format!("{:.3} s", nanos as f64 / 1e9);
+    let seconds = |at: TrialTime| format!("{:.3} s", at.as_secs_f64());
     let example = |violation: &Violation| {
         let listener = format!(
             "the listener of `{name}` that connected with request {}",

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{
     CheckCounts, CheckResult, Coverage, Doubt, Found, Line, Loss, Metric, Outcome, REHEARSAL, ReadBack,
-    RequestRecord, Result, Step,
+    RequestRecord, Result, Step, TrialTime,
 };
 
 use crate::checker::{Checker, OpLines, Trial, step};
@@ -40,7 +40,7 @@ struct Durability {
     uncovered: Uncovered,
     writes: u64,
     /// By load: when its first write was acknowledged.
-    first_acknowledged_by_load: BTreeMap<usize, u64>,
+    first_acknowledged_by_load: BTreeMap<usize, TrialTime>,
     reads: u64,
     misses: u64,
     /// The reads that met an outage.
@@ -75,9 +75,9 @@ struct Verdict {
     node: u16,
     state: State,
     read: Option<Read>,
-    acknowledged: u64,
+    acknowledged: TrialTime,
     /// When it was last found before anything overwrote it.
-    last_found_at: Option<u64>,
+    last_found_at: Option<TrialTime>,
 }
 
 impl Verdict {
@@ -543,7 +543,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         Some(read) => read.detail.clone(),
     };
     if let Some(successful_read) = successful_read {
-        detail += &format!("; found {:.3} s into the trial", successful_read.at as f64 / 1e9);
+        detail += &format!("; found {:.3} s into the trial", successful_read.at.as_secs_f64());
     }
     if let (Some(miss), State::Missed(_)) = (deciding_read, verdict.state) {
         detail += &describe_nodes(miss, lines, trial).unwrap_or_default();
@@ -626,7 +626,7 @@ mod tests {
             reads.push(Read {
                 check: 0,
                 node: 0,
-                at: reads.len() as u64,
+                at: TrialTime(reads.len() as u64),
                 found,
                 provisional: false,
                 early: false,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{CheckResult, Coverage, Doubt, Ending, Line, RequestRecord, Result};
+use tally_history::{CheckResult, Coverage, Doubt, Ending, Line, RequestRecord, Result, TrialTime};
 
 use crate::checker::{Checker, Trial};
 use crate::finding::Finding;
@@ -13,11 +13,11 @@ pub(crate) struct Iterations {
     /// By load: how many iterations reached their end.
     finished_by_load: Vec<u64>,
     /// By load: when the last request of any iteration was due.
-    last_due: BTreeMap<usize, u64>,
+    last_due: BTreeMap<usize, TrialTime>,
     /// The iterations that could not be finished, with the reasons.
     stuck: Finding,
-    /// When the last request of any iteration ended, in nanoseconds since the start of the trial.
-    last_request_end: u64,
+    /// When the last request of any iteration ended.
+    last_request_end: TrialTime,
 }
 
 impl Iterations {
@@ -94,9 +94,12 @@ impl Checker for Iterations {
         let load = usize::from(op.load);
         self.finished_by_load
             .resize(self.finished_by_load.len().max(load + 1), 0);
-        self.last_request_end = self
-            .last_request_end
-            .max(done.timing.done.or(done.timing.gave_up).unwrap_or(0));
+        self.last_request_end = self.last_request_end.max(
+            done.timing
+                .done
+                .or(done.timing.gave_up)
+                .unwrap_or(TrialTime::START),
+        );
         let last_due = self.last_due.entry(load).or_default();
         *last_due = op.intended.max(*last_due);
         match iteration.ending {

@@ -47,6 +47,7 @@ mod export;
 mod finding;
 mod iterations;
 mod model;
+mod model_time;
 mod registry;
 mod report;
 mod responses;

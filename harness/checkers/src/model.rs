@@ -18,6 +18,7 @@ use tally_history::{
 use self::recorded::{Recorded, Recordings};
 use crate::checker::{Checker, Options, Trial, step};
 use crate::finding::{Example, Finding};
+use crate::model_time::trial_time;
 use crate::report::CheckReport;
 
 pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
@@ -80,9 +81,9 @@ pub fn model_example(history: &History, violation: &Violation) -> Example {
         .map(|(position, op)| Step {
             action: op.verb().to_owned(),
             op: op.id,
-            sent: Some(op.start as u64),
+            sent: Some(trial_time(op.start)),
             // `i64::MAX` stands for an operation that was not seen to end.
-            done: (op.end < i64::MAX).then_some(op.end as u64),
+            done: (op.end < i64::MAX).then_some(trial_time(op.end)),
             model: Some(ModelStep {
                 summary: history.describe(op),
                 client: op.client,
@@ -228,7 +229,7 @@ fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let ops = recorded.history.operations();
     let load = &recorded.load;
     let acknowledged_writes = || ops.iter().filter(|op| op.is_acknowledged_write());
-    let first_write = acknowledged_writes().map(|op| op.end as u64).min()?;
+    let first_write = acknowledged_writes().map(|op| trial_time(op.end)).min()?;
     if let Some(doubt) = trial.untested_fault_doubt(first_write) {
         return Some(doubt);
     }
@@ -242,7 +243,7 @@ fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let cause = if is_lock {
         let last_acquire = acknowledged_writes()
             .filter(|op| op.function() == "acquire")
-            .map(|op| op.end as u64)
+            .map(|op| trial_time(op.end))
             .max()?;
         let fault = trial.faults.iter().find(|fault| {
             fault

@@ -1,6 +1,7 @@
 //! What the checkers found: `check.json`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_history::{CheckCounts, CheckResult, Doubt, Extra, Loss, Metric, Validity, is_default};
@@ -142,9 +143,9 @@ pub struct CheckReport {
     /// How many of the `unmet` responses failed only because of their duration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub too_slow: u64,
-    /// For an outage of nothing but timeouts: how many nanoseconds without CPU would explain that it missed its deadline.
+    /// For an outage of nothing but timeouts: how much time without CPU would explain that it missed its deadline.
     #[serde(skip)]
-    pub stall_overrun: Option<u64>,
+    pub stall_overrun: Option<Duration>,
     /// A response that Tally could not decode or evaluate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub undecided: Finding,

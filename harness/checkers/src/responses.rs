@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use tally_history::{
     Cause, CheckResult, Completion, Contract, Coverage, Doubt, FaultRecord, Line, LoadContract, OWN_LIMIT,
-    Op, Outcome, RequestRecord, Result, Window,
+    Op, Outcome, RequestRecord, Result, TrialTime, Window,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -51,7 +51,7 @@ struct StepCounts {
 struct Responses {
     /// The times in which a fault excuses error responses.
     excused_windows: Vec<Window>,
-    measure_end: Option<u64>,
+    measure_end: Option<TrialTime>,
     /// By load and step.
     steps: BTreeMap<(usize, usize), StepCounts>,
     /// Error responses that failed a check during a fault.

@@ -5,16 +5,18 @@
 //! restart of a container only data in its volumes. And any end of a process tests only writes so recent that the
 //! program may not have saved them in the background.
 
+use std::time::Duration;
+
 use tally_consistency::History;
 use tally_history::{
-    Coverage, CrashTrace, FaultRecord, MISSED_DATA_EXTENSION, NO_VOLUME_EXTENSION, RecordedKind,
+    Coverage, CrashTrace, FaultRecord, MISSED_DATA_EXTENSION, NO_VOLUME_EXTENSION, RecordedKind, TrialTime,
 };
 
 use crate::checker::Trial;
+use crate::model_time::trial_time;
 
-/// A write is recent for this many milliseconds. Stores that sync in the background commonly do so once a second.
-const RECENT_MILLIS: u64 = 500;
-const RECENT_NANOS: u64 = RECENT_MILLIS * 1_000_000;
+/// A write is recent for this long. Stores that sync in the background commonly do so once a second.
+const RECENT: Duration = Duration::from_millis(500);
 
 /// The situations without which reads say nothing about the disk.
 pub(crate) fn coverage(
@@ -34,7 +36,7 @@ pub(crate) fn coverage(
 /// The ends of a process that came while another fault kept the load from the service, and that no recent write is known to
 /// precede. Each has its time and that other fault.
 #[derive(Debug)]
-pub(crate) struct ShieldedLosses<'a>(Vec<(u64, &'a FaultRecord, &'a FaultRecord)>);
+pub(crate) struct ShieldedLosses<'a>(Vec<(TrialTime, &'a FaultRecord, &'a FaultRecord)>);
 
 impl<'a> ShieldedLosses<'a> {
     pub(crate) fn new(trial: &'a Trial<'_>) -> Self {
@@ -43,7 +45,7 @@ impl<'a> ShieldedLosses<'a> {
             .filter(|fault| fault.recorded_kind().ends_process());
         let shielded = losses.filter_map(|loss| {
             let at = loss.effective.as_ref()?.at;
-            let recently = at.saturating_sub(RECENT_NANOS);
+            let recently = at - RECENT;
             let shield = trial
                 .faults
                 .iter()
@@ -61,22 +63,23 @@ impl<'a> ShieldedLosses<'a> {
             .iter()
             .filter(|op| op.is_acknowledged_write())
         {
-            shielded.add_write(write.end as u64);
+            shielded.add_write(trial_time(write.end));
         }
         shielded
     }
 
     /// Drops the losses that a write with this time of acknowledgement has tested.
-    pub(crate) fn add_write(&mut self, acknowledged: u64) {
+    pub(crate) fn add_write(&mut self, acknowledged: TrialTime) {
         self.0
-            .retain(|(at, ..)| !(at.saturating_sub(RECENT_NANOS)..=*at).contains(&acknowledged));
+            .retain(|(at, ..)| !(*at - RECENT..=*at).contains(&acknowledged));
     }
 
     fn coverage(&self) -> Option<Coverage> {
         let (_, loss, shield) = self.0.first()?;
         Some(Coverage::required(
             format!(
-                "writes acknowledged in the {RECENT_MILLIS} ms before `{}`",
+                "writes acknowledged in the {} ms before `{}`",
+                RECENT.as_millis(),
                 loss.name
             ),
             0,
@@ -104,10 +107,8 @@ fn hinders_syncs(fault: &FaultRecord, loss: &FaultRecord, trial: &Trial<'_>) -> 
 
 /// Whether `fault` was causing an outage at the time `at`. An operator's step that does, such as fencing a primary, is
 /// part of the procedure under test.
-fn keeps_load_away(fault: &FaultRecord, at: u64) -> bool {
-    let end = fault
-        .end()
-        .unwrap_or(fault.planned.saturating_add(fault.duration));
+fn keeps_load_away(fault: &FaultRecord, at: TrialTime) -> bool {
+    let end = fault.end().unwrap_or(fault.planned_end());
     let is_in_effect = fault
         .effective
         .as_ref()
@@ -213,12 +214,13 @@ mod tests {
     use super::*;
 
     fn fault(kind: &str, at: u64) -> FaultRecord {
+        let at = TrialTime(at);
         FaultRecord {
             healed: Some(Effect {
                 at,
                 evidence: String::new(),
             }),
-            ..FaultRecord::planned(kind, kind, "store", at, 0)
+            ..FaultRecord::planned(kind, kind, "store", at, Duration::ZERO)
         }
     }
 
@@ -244,9 +246,9 @@ mod tests {
     fn a_restart_on_the_failing_disk_does_not_test_it() {
         for (killed_at, expected) in [(3, 0), (8, 1)] {
             let mut faults = [fault("disk-full", 7), fault("kill", 9)];
-            (faults[0].requested, faults[0].duration) = (Some(2), 5);
+            (faults[0].requested, faults[0].duration) = (Some(TrialTime(2)), Duration::from_nanos(5));
             faults[0].aftermath.survivors.push("a".to_owned());
-            faults[1].requested = Some(killed_at);
+            faults[1].requested = Some(TrialTime(killed_at));
             for fault in &mut faults {
                 fault.aftermath.restarted.push("a".to_owned());
             }

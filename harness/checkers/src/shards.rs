@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{CheckResult, Doubt, FaultRecord, Line, Outcome, RequestRecord, Result};
+use tally_history::{CheckResult, Doubt, FaultRecord, Line, Outcome, RequestRecord, Result, TrialTime};
 
 use crate::checker::{Checker, Trial};
 use crate::report::CheckReport;
@@ -10,14 +10,14 @@ use crate::report::CheckReport;
 #[derive(Debug, Default)]
 pub(crate) struct Shards {
     /// By load and node: when the first request that succeeded there was due.
-    first_success: BTreeMap<(usize, usize), u64>,
+    first_success: BTreeMap<(usize, usize), TrialTime>,
 }
 
 impl Shards {
     /// Whether `fault` hit only shards that `load` had not used by its end.
     fn hit_only_unused_shards(&self, load: usize, fault: &FaultRecord, trial: &Trial<'_>) -> bool {
         let contract = &trial.contract;
-        let end = fault.planned.saturating_add(fault.duration);
+        let end = fault.planned_end();
         let is_victim = |name: &String| fault.scope.victims.iter().any(|victim| victim.node == *name);
         let nodes = contract.nodes.iter().zip(&contract.shards);
         let hit_shards: Vec<_> = nodes
@@ -82,12 +82,12 @@ mod tests {
             for due in due_times {
                 let op = Op {
                     node: Some(2),
-                    ..Op::new(0, 0, "SET", due)
+                    ..Op::new(0, 0, "SET", TrialTime(due))
                 };
                 let done = Completion::new(Outcome::Ok, None, Timing::default());
                 shards.observe(Line::Request(&RequestRecord { op, done }));
             }
-            assert_eq!(shards.first_success[&(0, 2)], 5);
+            assert_eq!(shards.first_success[&(0, 2)], TrialTime(5));
         }
     }
 }

@@ -2,14 +2,20 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
+use std::time::Duration;
+
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tally_checkers::{CheckReport, Options, Registry, Safety};
 use tally_history::{
-    Contract, Effect, FaultRecord, Found, LoadContract, ReadBackContract, TrialReader, TrialWriter,
+    Contract, Effect, FaultRecord, Found, LoadContract, ReadBackContract, TrialReader, TrialTime, TrialWriter,
 };
 
 const MILLISECOND: u64 = 1_000_000;
+
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MILLISECOND)
+}
 
 /// A successful request that was sent at `millis` and took 1 ms, with further fields.
 fn request(n: u64, millis: u64, more: Value) -> Value {
@@ -74,10 +80,10 @@ fn a_fault_before_the_first_acknowledged_write_tested_nothing() {
         };
         let crash = FaultRecord {
             effective: Some(Effect {
-                at: 100 * MILLISECOND,
+                at: ms(100),
                 evidence: String::new(),
             }),
-            ..FaultRecord::planned("crash", "kill", "service", 100 * MILLISECOND, 100 * MILLISECOND)
+            ..FaultRecord::planned("crash", "kill", "service", ms(100), Duration::from_millis(100))
         };
         let mut results = checked(&lines, contract, vec![crash]).checkers.into_iter();
         let doubt = results
@@ -103,19 +109,13 @@ fn a_crash_behind_a_cut_needs_a_recent_write() {
         };
         let fault = |kind, from: u64, to: u64| {
             let effect = |millis: u64| Effect {
-                at: millis * MILLISECOND,
+                at: ms(millis),
                 evidence: String::new(),
             };
             FaultRecord {
                 effective: Some(effect(from)),
                 healed: Some(effect(to)),
-                ..FaultRecord::planned(
-                    kind,
-                    kind,
-                    "service",
-                    from * MILLISECOND,
-                    (to - from) * MILLISECOND,
-                )
+                ..FaultRecord::planned(kind, kind, "service", ms(from), Duration::from_millis(to - from))
             }
         };
         let mut faults = vec![fault(other_kind, 1000, 6000), fault(crash_kind, 4000, 5000)];
@@ -143,14 +143,14 @@ fn a_crash_behind_a_cut_needs_a_recent_write() {
 /// A fault from 100 ms to 200 ms.
 fn crash(recovered: Option<u64>) -> FaultRecord {
     let effect = |at| Effect {
-        at: at * MILLISECOND,
+        at: ms(at),
         evidence: String::new(),
     };
     FaultRecord {
         effective: Some(effect(100)),
         healed: Some(effect(200)),
         recovered: recovered.map(effect),
-        ..FaultRecord::planned("crash", "kill", "service", 100 * MILLISECOND, 100 * MILLISECOND)
+        ..FaultRecord::planned("crash", "kill", "service", ms(100), Duration::from_millis(100))
     }
 }
 

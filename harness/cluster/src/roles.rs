@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use tally_core::{Context, FaultError, RoleSource, Selector};
-use tally_history::{RoleObservation, Victim};
+use tally_history::{RoleObservation, TrialTime, Victim};
 use tally_load::RoutingTable;
 use tally_trial::SharedWriter;
 
@@ -170,7 +170,7 @@ impl Roles {
             if let Some((writer, start)) = &state.writer
                 && state.published.get(&key) != Some(&observation)
             {
-                let at = tally_base::nanos(start.elapsed());
+                let at = TrialTime::START + start.elapsed();
                 let (program, role) = key.clone();
                 writer.write(|writer| {
                     writer.roles(&RoleObservation {

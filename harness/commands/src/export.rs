@@ -77,7 +77,7 @@ pub(crate) fn run(args: &Export, global: &Global, output: &Output) -> Result<Exi
     let faults = trial.faults().map_err(CommandError::environment)?.0;
     for fault in faults {
         for (verb, effect) in [("start", fault.effective), ("stop", fault.healed)] {
-            nemesis.extend(effect.map(|effect| (effect.at as i64, format!("{verb}-{}", fault.kind))));
+            nemesis.extend(effect.map(|effect| (effect.at.0 as i64, format!("{verb}-{}", fault.kind))));
         }
     }
 

@@ -261,14 +261,14 @@ fn write_timeline(
 
     if experiment.service().is_some() && !plan.faults.is_empty() {
         let deadline = experiment.promises(plan).recovery;
-        let deadline = deadline.map_or_else(|| plan.default_deadline(), Duration::from_nanos);
+        let deadline = deadline.unwrap_or_else(|| plan.default_deadline());
         writeln!(
             out,
             "  Extra requests: a load that has not shown its recovery goes on, at no more than its own pace,\n  \
              until {} past the deadline ({} after the last fault), or {} at a low rate. They count in no figure.",
-            format_duration(Duration::from_nanos(tally_history::PROOF_TIME)),
+            format_duration(tally_history::PROOF_TIME),
             format_duration(deadline),
-            format_duration(Duration::from_nanos(tally_history::LONGEST_PROOF_TIME))
+            format_duration(tally_history::LONGEST_PROOF_TIME)
         )?;
     }
     Ok(())

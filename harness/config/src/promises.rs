@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use tally_base::nanos;
-use tally_history::{DEFAULT_ERROR_BUDGET, LoadPromises, Promises, Window};
+use tally_history::{DEFAULT_ERROR_BUDGET, LoadPromises, Promises, TrialTime, Window};
 
 use crate::{ErrorLimit, Expectation, Experiment, Limit, Plan, When};
 
@@ -55,8 +54,8 @@ impl Experiment {
 
         Promises {
             measure: Window {
-                from: plan.measure_start(),
-                to: plan.measure_end(),
+                from: TrialTime(plan.measure_start()),
+                to: TrialTime(plan.measure_end()),
             },
             recovery: self.recovery_deadline(plan),
             // A client stays with its node unless it follows a role, such as the leader.
@@ -103,15 +102,15 @@ impl Experiment {
         f64::from(millionths.unwrap_or(0)) / 1e6
     }
 
-    /// The time allowed for a recovery, in nanoseconds: the longest limit on `time_to_recover`. Unless a limit covers
+    /// The time allowed for a recovery: the longest limit on `time_to_recover`. Unless a limit covers
     /// all loads and faults, it is at least the default deadline.
-    fn recovery_deadline(&self, plan: &Plan) -> Option<u64> {
-        let mut longest = 0;
+    fn recovery_deadline(&self, plan: &Plan) -> Option<Duration> {
+        let mut longest = Duration::ZERO;
         let mut covers_all = false;
         for expectation in &self.expectations {
             for limit in expectation.condition.limits() {
                 if let Limit::Recovery(limit) = limit {
-                    longest = longest.max(limit);
+                    longest = longest.max(Duration::from_nanos(limit));
                     let names_one_fault =
                         matches!(expectation.when, When::During(Some(_)) | When::After(Some(_)));
                     covers_all |= expectation.selection.is_all() && !names_one_fault;
@@ -123,7 +122,7 @@ impl Experiment {
             return Some(longest);
         }
         // After a one-way change, such as the loss of a quorum, a correct service may stay down.
-        (!plan.has_one_way_change()).then(|| longest.max(nanos(plan.default_deadline())))
+        (!plan.has_one_way_change()).then(|| longest.max(plan.default_deadline()))
     }
 }
 
@@ -139,7 +138,9 @@ fn loosen_limits(promises: &mut LoadPromises, expectation: &Expectation) {
             Limit::Errors(share) if covers_recovery && !expectation.is_default => {
                 promises.error_budget = Some(promises.error_budget.map_or(share, |other| other.max(share)));
             }
-            Limit::Latency { nanos, .. } => promises.latency = promises.latency.max(Some(nanos)),
+            Limit::Latency { nanos, .. } => {
+                promises.latency = promises.latency.max(Some(Duration::from_nanos(nanos)));
+            }
             Limit::Errors(_) | Limit::Recovery(_) => {}
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tally_history::{Effect, FaultRecord};
+use tally_history::{Effect, FaultRecord, TrialTime};
 
 use crate::context::Context;
 use crate::fault::{Fault, FaultError};
@@ -22,16 +22,16 @@ pub struct Injection<'a> {
     pub kind: &'a str,
     /// Its victims.
     pub selector: &'a Selector,
-    /// When it is due, in nanoseconds since the start of the trial.
-    pub planned: u64,
+    /// When it is due.
+    pub planned: TrialTime,
     /// How long it lasts.
     pub duration: Duration,
     /// The seed of everything that it draws.
     pub seed: u64,
     /// The trial's clock and cancellation.
     pub cx: &'a dyn Context,
-    /// When the fault was requested, in nanoseconds since the start of the trial.
-    requested: u64,
+    /// When the fault was requested.
+    requested: TrialTime,
     /// When the fault's duration is over.
     end: Instant,
 }
@@ -49,11 +49,11 @@ impl<'a> Injection<'a> {
             name,
             kind: name,
             selector,
-            planned: 0,
+            planned: TrialTime::START,
             duration,
             seed: 0,
             cx,
-            requested: 0,
+            requested: TrialTime::START,
             end: Instant::now(),
         }
     }
@@ -77,7 +77,7 @@ impl<'a> Injection<'a> {
 
     /// Notes that the fault is requested now, and starts its duration.
     pub fn begin(&mut self) {
-        self.requested = self.cx.now();
+        self.requested = self.now();
         self.restart_duration();
     }
 
@@ -86,9 +86,14 @@ impl<'a> Injection<'a> {
         self.end = Instant::now() + self.duration;
     }
 
+    /// The current instant of the trial.
+    pub fn now(&self) -> TrialTime {
+        TrialTime(self.cx.now())
+    }
+
     /// The time since the start of the trial.
     pub fn trial_time(&self) -> Duration {
-        Duration::from_nanos(self.cx.now())
+        self.now().since(TrialTime::START)
     }
 
     /// How much of the duration is left; zero before [`begin`](Self::begin).
@@ -110,7 +115,7 @@ impl<'a> Injection<'a> {
 
     /// The proof of recovery, dated now.
     pub fn recovery(&self, evidence: String) -> Effect {
-        let at = self.cx.now();
+        let at = self.now();
         Effect { at, evidence }
     }
 
@@ -127,7 +132,7 @@ impl<'a> Injection<'a> {
         loop {
             let last_error = match observe() {
                 Ok(Some(evidence)) => {
-                    let at = self.cx.now();
+                    let at = self.now();
                     return Ok(Effect { at, evidence });
                 }
                 Ok(None) => FaultError::from("nothing was seen"),
@@ -144,8 +149,13 @@ impl<'a> Injection<'a> {
 
     /// The fault's record before anything is done.
     pub fn planned_record(&self) -> FaultRecord {
-        let duration = self.duration.as_nanos() as u64;
-        FaultRecord::planned(self.name, self.kind, self.selector.name(), self.planned, duration)
+        FaultRecord::planned(
+            self.name,
+            self.kind,
+            self.selector.name(),
+            self.planned,
+            self.duration,
+        )
     }
 
     /// Runs all six steps of `fault` and records them; the clean-up runs in any case.
@@ -160,7 +170,7 @@ impl<'a> Injection<'a> {
         let steps = || {
             record.target = fault.set_up()?;
             before_injecting();
-            record.requested = Some(self.cx.now());
+            record.requested = Some(self.now());
             tracing::info!(
                 "fault `{}`: injecting {} into {}",
                 self.name,
@@ -223,7 +233,7 @@ mod tests {
 
         fn effect(&mut self, name: &'static str) -> Result<Effect, FaultError> {
             self.step(name).map(|()| Effect {
-                at: 1,
+                at: TrialTime(1),
                 evidence: name.into(),
             })
         }
@@ -262,7 +272,7 @@ mod tests {
     fn run(script: &mut Script) -> FaultRecord {
         let selector = Selector::among(vec!["store".into()], Pick::One);
         let mut injection = Injection::new("f", &selector, Duration::from_secs(1), &Silent(|| 7, || false));
-        injection.planned = 5;
+        injection.planned = TrialTime(5);
         injection.run(script)
     }
 
@@ -277,7 +287,10 @@ mod tests {
         assert_eq!(script.called, STEPS);
         assert_eq!(record.problem, None);
         assert_eq!(record.role, "store");
-        assert_eq!((record.planned, record.requested), (5, Some(7)));
+        assert_eq!(
+            (record.planned, record.requested),
+            (TrialTime(5), Some(TrialTime(7)))
+        );
         assert!(record.effective.is_some() && record.healed.is_some());
     }
 

@@ -6,7 +6,7 @@ use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 
 use crate::capability::Capabilities;
 use crate::context::Context;
@@ -63,7 +63,7 @@ impl FaultSpec {
         let duration = Duration::from_nanos(self.end - self.start);
         let mut injection = Injection::new(&self.name, &self.selector, duration, cx);
         injection.kind = self.kind.info().stored_name;
-        injection.planned = self.start;
+        injection.planned = TrialTime(self.start);
         injection.seed = self.seed;
         injection
     }
@@ -162,7 +162,7 @@ fn run_one(
             drop(rendezvous.take());
             allowed = allowed.and_then(|()| {
                 nodes = successor::wait(injection, &**source, are_earlier_over)?;
-                injection.planned = cx.now();
+                injection.planned = injection.now();
                 Ok(())
             });
         }

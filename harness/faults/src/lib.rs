@@ -59,3 +59,25 @@ pub fn format() -> &'static Format {
     static FORMAT: LazyLock<Format> = LazyLock::new(|| Format::default().with_faults(KINDS));
     &FORMAT
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tally_history::{FaultRecord, RecordedKind, TrialTime};
+
+    /// The rules of the verdict know a fault only by its name in the log.
+    #[test]
+    fn no_kind_is_unknown_to_the_verdict_by_oversight() {
+        let ordinary = ["refuse", "reset", "half-open", "http", "step", "command"];
+        for kind in super::format().fault_kinds() {
+            let record = FaultRecord::planned("f", kind.stored_name, "", TrialTime::START, Duration::ZERO);
+            assert_eq!(
+                record.recorded_kind() == RecordedKind::Other,
+                ordinary.contains(&kind.name),
+                "name `{}` in `RecordedKind::from_name`, or here if no rule has to tell it apart",
+                kind.name
+            );
+        }
+    }
+}

@@ -154,10 +154,7 @@ fn a_new_kind_is_parsed_stored_restored_and_run() {
             (&*record.kind, &*record.target, &record.problem),
             ("throttle", "service", &None)
         );
-        assert!(
-            record.healed.unwrap().at - record.effective.unwrap().at
-                >= Duration::from_millis(10).as_nanos() as u64
-        );
+        assert!(record.healed.unwrap().at.since(record.effective.unwrap().at) >= Duration::from_millis(10));
         let requested = network.0.lock().unwrap();
         assert!(
             matches!(

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::TrialTime;
+
 /// The file among a trial's logs that says how Tally's disk or network interfered with a program, if it did. It holds a `Doubt`.
 pub const INTERFERENCE: &str = "interference.json";
 /// `NODE.EXTENSION` exists among a trial's logs if nothing shows that this node kept its data in the folder that lost
@@ -46,14 +48,14 @@ pub struct Aftermath {
     /// The programs that were started again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restarted: Vec<String>,
-    /// Until when errors are attributed to the fault, in nanoseconds since the start of the trial.
+    /// Until when errors are attributed to the fault.
     /// None if the service may stay down, and in older trials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub deadline: Option<u64>,
-    /// For each load and step with an outage: the time until which the outage certainly lasted, or 0 if all its
-    /// errors may be due to chance.
+    pub deadline: Option<TrialTime>,
+    /// For each load and step with an outage: the time until which the outage certainly lasted, or the start of the
+    /// trial if all its errors may be due to chance.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub proven_by_load: BTreeMap<String, u64>,
+    pub proven_by_load: BTreeMap<String, TrialTime>,
 }
 
 /// What a power loss did to one file.
@@ -104,15 +106,15 @@ impl CrashTrace {
     }
 }
 
-/// The shutdown of one node. Times are nanoseconds since the start of the trial.
+/// The shutdown of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shutdown {
     /// The node.
     pub node: String,
     /// When it was asked to stop.
-    pub signalled: u64,
+    pub signalled: TrialTime,
     /// When its last process was gone.
-    pub exited: u64,
+    pub exited: TrialTime,
     /// Whether it outlasted its grace period and was killed.
     pub killed: bool,
     /// The requests that were in flight between `signalled` and `exited`.

@@ -29,6 +29,8 @@ pub use observed::Observations;
 pub use parts::Part;
 pub use waiting::BadWait;
 
+use std::time::Duration;
+
 use hdrhistogram::Histogram;
 
 use self::classes::{ClassMatch, Classes};
@@ -45,13 +47,14 @@ use crate::row::{End, Row, with_requests_in_flight};
 use crate::scrape::{SCRAPES, Scrapes};
 use crate::selection::Selection;
 use crate::summary::{Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
+use crate::time::TrialTime;
 use crate::trial::TrialReader;
 use crate::usage::{self, ProgramUsage};
 use crate::visibility::{SampledWrite, VISIBILITY};
 use crate::window::{self, Window};
 use crate::workload::WorkloadSummary;
 
-const SECOND: u64 = 1_000_000_000;
+const SECOND: Duration = Duration::from_secs(1);
 /// Seconds beyond a day count in the last one, so that a wrong time in a history cannot use unlimited memory.
 const LAST_SECOND: u64 = 86_399;
 /// Histograms hold whole numbers, so ratios are recorded in millionths.
@@ -73,13 +76,13 @@ pub struct Analysis {
     faults: Vec<FaultRecord>,
     stalls: Vec<in_flight::Stall>,
     /// When the last successful response arrived.
-    last_arrival: Option<u64>,
-    /// The longest time from due to a response, or until the client gave up.
+    last_arrival: Option<TrialTime>,
+    /// The most nanoseconds from due to a response, or until the client gave up.
     longest_duration: u64,
     /// When the load stopped, if [`Analysis::set_load_end`] has stated it.
-    load_end: Option<u64>,
+    load_end: Option<TrialTime>,
     /// When the warm-up ended, if [`Analysis::set_measure_start`] has stated it.
-    measure_start: u64,
+    measure_start: TrialTime,
     /// By load.
     extents: Vec<pace::Extent>,
     samples: Vec<Sample>,
@@ -179,21 +182,21 @@ impl Analysis {
 
     /// States until when the load ran, so that rates are per second of that time. The history alone cannot show it: users who wait
     /// for a stalled service, or who think, send nothing.
-    pub const fn set_load_end(&mut self, at: u64) {
+    pub const fn set_load_end(&mut self, at: TrialTime) {
         self.load_end = Some(at);
     }
 
     /// States when the warm-up ended.
-    pub const fn set_measure_start(&mut self, at: u64) {
+    pub const fn set_measure_start(&mut self, at: TrialTime) {
         self.measure_start = at;
     }
 
     /// The earliest due time that counts in `spans`. A request of the warm-up that a fault hit counts for that fault, but not
     /// for the measure phase as a whole.
-    fn earliest_due(&self, spans: &[Window]) -> u64 {
+    fn earliest_due(&self, spans: &[Window]) -> TrialTime {
         match spans {
             [span] if span.from == self.measure_start && span.to >= self.load_window().to => span.from,
-            _ => 0,
+            _ => TrialTime::START,
         }
     }
 
@@ -201,9 +204,9 @@ impl Analysis {
     /// success if that is later.
     fn load_window(&self) -> Window {
         let next_due = pace::next_due(self.rows.last_due, self.rows.count);
-        let estimate = next_due.max(self.last_arrival.map_or(0, |at| at.saturating_add(1)));
+        let estimate = next_due.max(self.last_arrival.map_or(TrialTime::START, TrialTime::next));
         // Fixed numbers of iterations may be done before their time is up.
-        let has_fixed_iterations = self.users.end > 0
+        let has_fixed_iterations = self.users.end > TrialTime::START
             && self
                 .classes
                 .contract
@@ -213,10 +216,13 @@ impl Analysis {
         let mut end = self.load_end.unwrap_or(estimate);
         if has_fixed_iterations {
             let ends = (0..self.extents.len()).filter_map(|load| Some(self.early_ends(load)?.0));
-            let iterations_end = ends.fold(estimate.max(self.users.end), u64::max);
+            let iterations_end = ends.fold(estimate.max(self.users.end), Ord::max);
             end = end.min(iterations_end);
         }
-        Window { from: 0, to: end }
+        Window {
+            from: TrialTime::START,
+            to: end,
+        }
     }
 
     /// Calls `visit(row, is_due, has_arrived)` for each request that was due in `spans`, or whose successful response arrived in
@@ -230,7 +236,7 @@ impl Analysis {
         };
         // Rows are found by their due time, which can precede their response by up to `self.longest_duration`.
         let widen = |span: &Window| Window {
-            from: span.from.saturating_sub(self.longest_duration),
+            from: span.from - Duration::from_nanos(self.longest_duration),
             to: span.to,
         };
         self.rows
@@ -453,7 +459,7 @@ impl Analysis {
         let last_due = (self.rows.count > 0).then_some(self.rows.last_due);
         let last = last_due.max(self.last_arrival);
         // The end of the last second that has a request or a response.
-        let end = last.map_or(0, |last| (last / SECOND + 1).saturating_mul(SECOND));
+        let end = last.map_or(TrialTime::START, |last| Window::of_second(last.second()).to);
         match &self.workload {
             Some(workload) if !matches!(metric, Metric::Plugin(_)) => {
                 workload.scaling_until(end).number(function, metric, spans)
@@ -538,8 +544,8 @@ impl Analysis {
                     row.end,
                     End::Failed | End::TooSlow | End::Unanswered | End::Stopped
                 ));
-                if let Some(duration) = row.duration() {
-                    second_at(&mut seconds, row.due().saturating_add(duration)).completed += 1;
+                if row.duration().is_some() {
+                    second_at(&mut seconds, row.ended_at()).completed += 1;
                 }
                 latencies.extend(row.latency());
             }
@@ -563,8 +569,7 @@ impl Analysis {
             if matches!(row.end, End::Answered | End::Undecided) {
                 return;
             }
-            let second =
-                (row.due().saturating_add(row.waited().unwrap_or(0)) / SECOND).min(LAST_SECOND) as usize;
+            let second = row.ended_at().second().min(LAST_SECOND) as usize;
             seconds.resize(seconds.len().max(second + 1), 0);
             seconds[second] += 1;
         });
@@ -578,11 +583,11 @@ impl Analysis {
         let has_unconfirmed_end =
             fault.requested.is_some() && fault.healed.is_none() && fault.problem.is_some();
         if has_unconfirmed_end && !self.classes.contract.is_of_plugin() {
-            window.to = window.to.max(self.rows.last_due.saturating_add(1));
+            window.to = window.to.max(self.rows.last_due.next());
         }
 
         let preceding_second = Window {
-            from: window.from.saturating_sub(SECOND),
+            from: window.from - SECOND,
             to: window.from,
         };
         let mut recent = Vec::new();
@@ -598,9 +603,9 @@ fn record_if_known(histogram: &mut Histogram<u64>, nanos: Option<u64>) {
     }
 }
 
-/// The entry of the second that contains `nanos`.
-fn second_at(seconds: &mut Vec<Second>, nanos: u64) -> &mut Second {
-    let index = (nanos / SECOND).min(LAST_SECOND) as usize;
+/// The entry of the second that contains `at`.
+fn second_at(seconds: &mut Vec<Second>, at: TrialTime) -> &mut Second {
+    let index = at.second().min(LAST_SECOND) as usize;
     while seconds.len() <= index {
         seconds.push(Second {
             second: seconds.len() as u64,

@@ -2,14 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::TrialTime;
+
 /// The name of Tally's own clients as an end of a [`Link`].
 pub const CLIENTS: &str = "clients";
 
 /// One line of `roles.jsonl`: who had a role. It holds until the next observation of the same program and role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleObservation {
-    /// When it was seen, in nanoseconds since the start of the trial.
-    pub at: u64,
+    /// When it was seen.
+    pub at: TrialTime,
     /// The program whose nodes were probed; `PROGRAM/SHARD` if it has shards.
     pub program: String,
     /// The name of the role, such as `leader`.
@@ -76,7 +78,7 @@ pub struct RolePeriod {
     #[serde(flatten)]
     pub seen: RoleObservation,
     /// When it ended; none if it lasted as long as the trial.
-    pub until: Option<u64>,
+    pub until: Option<TrialTime>,
     /// Whether exactly one node should have this role.
     pub is_leader: bool,
 }

@@ -1,8 +1,11 @@
 //! `contract.json` of a trial of a service: what its checkers have to examine, and what they may assume.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::model::ModelContract;
+use crate::time::TrialTime;
 
 /// The promises of the experiment, and the facts of the trial that the history does not show. Trials older than this file get the
 /// default, with which the checkers examine whatever the history has.
@@ -21,7 +24,7 @@ pub struct Contract {
     pub shards: Vec<Option<usize>>,
     /// When the measure phase ends. Expectations do not cover the requests that are due later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub measure_end: Option<u64>,
+    pub measure_end: Option<TrialTime>,
     /// Where the load went, without credentials.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub url: String,
@@ -34,10 +37,14 @@ pub struct Contract {
     /// The fault that strikes while the programs start, before there is any write to lose.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub startup_fault: Option<String>,
-    /// For how many nanoseconds after its faults the service may serve nothing. None if an outage may be caused by
+    /// For how long after its faults the service may serve nothing. None if an outage may be caused by
     /// Tally's own route to the service.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage_limit: Option<u64>,
+    #[serde(
+        default,
+        with = "crate::time::nanoseconds::option",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub outage_limit: Option<Duration>,
 }
 
 impl Contract {
@@ -89,7 +96,7 @@ pub struct LoadContract {
     pub required_steps: Vec<u16>,
     /// From when it is to start no more iterations. None if their number is fixed, and in older trials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub end: Option<u64>,
+    pub end: Option<TrialTime>,
     /// Which of its responses may fail their checks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tolerances: Vec<Tolerance>,
@@ -124,7 +131,8 @@ pub struct Listening {
     /// Whether they arrive in the order in which they were sent.
     pub fifo: bool,
     /// The least time after which a message is lost.
-    pub within: u64,
+    #[serde(with = "crate::time::nanoseconds")]
+    pub within: Duration,
 }
 
 /// A check of responses.

@@ -1,12 +1,13 @@
 //! Who sent which message, and what each listener got.
 //!
 //! A *message* is known by the number in the `{{ id }}` that it carries. A *socket* is one WebSocket connection, known by
-//! the number of the request that opened it. Times are nanoseconds since the start of the trial.
+//! the number of the request that opened it.
 
 use std::collections::BTreeMap;
 
 use crate::contract::{Contract, Listening};
 use crate::op::{Outcome, RequestRecord};
+use crate::time::TrialTime;
 
 /// The name of the samples of `delivery_time`.
 pub const DELIVERY_SAMPLE: &str = "listen.delivery_time";
@@ -17,11 +18,11 @@ pub struct SentMessage {
     /// The number of its request.
     pub op: u64,
     /// When it was due.
-    pub intended: u64,
+    pub intended: TrialTime,
     /// When it was sent.
-    pub sent: u64,
+    pub sent: TrialTime,
     /// When its request succeeded.
-    pub done: Option<u64>,
+    pub done: Option<TrialTime>,
     /// The socket that it was sent on; none over HTTP.
     pub socket: Option<u32>,
     /// Whether it may have been sent more than once.
@@ -34,15 +35,15 @@ pub struct Socket {
     /// The index of its load.
     pub load: u16,
     /// When its handshake was sent; none if that was not recorded.
-    pub opened: Option<u64>,
+    pub opened: Option<TrialTime>,
     /// When the server answered on it.
-    pub answers: Vec<u64>,
+    pub answers: Vec<TrialTime>,
     /// The messages that arrived, and when. They are in that order once the history is [finished](Deliveries::finish).
-    pub heard: Vec<(u32, u64)>,
+    pub heard: Vec<(u32, TrialTime)>,
     /// Whether some are missing from that list.
     pub is_cut: bool,
     /// The due time of each request that added to `heard`, and the length of its part.
-    parts: Vec<(u64, usize)>,
+    parts: Vec<(TrialTime, usize)>,
 }
 
 /// The messages and sockets of a trial.
@@ -134,9 +135,11 @@ impl Deliveries {
         &'a self,
         number: u32,
         listening: &Listening,
-    ) -> impl Iterator<Item = (u32, &'a SentMessage, u64)> + use<'a> {
+    ) -> impl Iterator<Item = (u32, &'a SentMessage, TrialTime)> + use<'a> {
         let (socket, messages) = (self.sockets.get(&number), self.messages.get(&listening.sender));
-        let opened = socket.and_then(|socket| socket.opened).unwrap_or(u64::MAX);
+        let opened = socket
+            .and_then(|socket| socket.opened)
+            .unwrap_or(TrialTime::NEVER);
         let heard = socket.into_iter().flat_map(|socket| &socket.heard);
         heard.filter_map(move |(id, at)| {
             let message = messages?.get(id)?;

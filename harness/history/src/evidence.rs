@@ -9,6 +9,7 @@ use crate::coverage::Coverage;
 use crate::metric::Metric;
 use crate::model::ModelStep;
 use crate::op::Transcript;
+use crate::time::TrialTime;
 
 /// The three results of a checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,10 +63,10 @@ pub struct Loss {
     pub faults: Vec<String>,
     /// The number of writes.
     pub count: u64,
-    /// When the first of them was acknowledged, in nanoseconds since the start of the trial.
-    pub from: u64,
+    /// When the first of them was acknowledged.
+    pub from: TrialTime,
     /// When the last one was.
-    pub to: u64,
+    pub to: TrialTime,
 }
 
 /// The result of one checker.
@@ -184,7 +185,7 @@ impl CheckResult {
     }
 }
 
-/// One operation that takes part in a violation. Times are nanoseconds since the start of the trial.
+/// One operation that takes part in a violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Step {
     /// `request`, `write`, `read`, `read-back`, or the function of a model.
@@ -193,10 +194,10 @@ pub struct Step {
     pub op: u64,
     /// When it was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sent: Option<u64>,
+    pub sent: Option<TrialTime>,
     /// When its response was complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub done: Option<u64>,
+    pub done: Option<TrialTime>,
     /// The key that it read or wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
@@ -230,7 +231,7 @@ impl Step {
 
     /// `1.2034 s to 1.2051 s`.
     pub fn interval(&self) -> String {
-        let seconds = |nanos: u64| format!("{:.4} s", nanos as f64 / 1e9);
+        let seconds = |at: TrialTime| format!("{:.4} s", at.as_secs_f64());
         match (self.sent, self.done) {
             (Some(sent), Some(done)) => format!("{} to {}", seconds(sent), seconds(done)),
             (Some(sent), None) => format!("from {}", seconds(sent)),

@@ -3,6 +3,7 @@
 //! Stored runs have no fields for these, so their forms must not change. No other file takes them apart.
 
 use crate::record::{Effect, FaultRecord};
+use crate::time::TrialTime;
 
 /// The evidence in `recovered` if clients saw no outage.
 const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
@@ -21,7 +22,7 @@ pub struct RecordedLink<'a> {
 
 impl Effect {
     /// The recovery from a fault that caused no outage, dated to the first success.
-    pub(crate) fn no_outage(at: u64) -> Self {
+    pub(crate) fn no_outage(at: TrialTime) -> Self {
         Self {
             at,
             evidence: NO_OUTAGE.to_owned(),
@@ -85,13 +86,24 @@ impl FaultRecord {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]
     fn the_absence_of_an_outage_survives_its_stored_form() {
         let stored = r#"{"at":7,"evidence":"no outage: the first success of a request that was due since"}"#;
-        assert_eq!(serde_json::to_string(&Effect::no_outage(7)).unwrap(), stored);
-        let mut fault = FaultRecord::planned("crash", "kill", "service", 0, 1);
+        assert_eq!(
+            serde_json::to_string(&Effect::no_outage(TrialTime(7))).unwrap(),
+            stored
+        );
+        let mut fault = FaultRecord::planned(
+            "crash",
+            "kill",
+            "service",
+            TrialTime::START,
+            Duration::from_nanos(1),
+        );
         assert!(!fault.had_no_outage());
         fault.recovered = serde_json::from_str(stored).unwrap();
         assert!(fault.had_no_outage());
@@ -115,7 +127,13 @@ mod tests {
             ("a", "a", None),
             ("a", "", None),
         ] {
-            let mut fault = FaultRecord::planned("cut", "partition", role, 0, 1);
+            let mut fault = FaultRecord::planned(
+                "cut",
+                "partition",
+                role,
+                TrialTime::START,
+                Duration::from_nanos(1),
+            );
             fault.target = target.into();
             assert_eq!(fault.target_links(), expected, "{role}: {target}");
         }

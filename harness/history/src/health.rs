@@ -163,7 +163,7 @@ impl JudgedGroup<'_> {
 impl Timeline {
     /// How long the service may take to recover once a fault has ended.
     fn time_allowed(&self) -> Duration {
-        self.promises.recovery.map_or(Duration::MAX, Duration::from_nanos)
+        self.promises.recovery.unwrap_or(Duration::MAX)
     }
 
     /// The faults that took effect, in the order of time.
@@ -171,8 +171,9 @@ impl Timeline {
         let is_cluster = self.contract.nodes.len() > 1;
         let mut faults = Vec::new();
         for (index, record) in log.iter().enumerate() {
-            let Some(active) = record.active() else { continue };
-            let (begin, end) = (TrialTime(active.from), TrialTime(active.to));
+            let Some(Window { from: begin, to: end }) = record.active() else {
+                continue;
+            };
             let kind = record.recorded_kind();
             // A plug-in's system replaces its own members, so a later kill repairs nothing.
             let is_service = self.supports_overtime();
@@ -181,7 +182,7 @@ impl Timeline {
                 index,
                 begin,
                 end,
-                planned_end: end.min(begin + Duration::from_nanos(record.duration)),
+                planned_end: end.min(begin + record.duration),
                 deadline: end + self.time_allowed(),
                 is_restart,
                 needs_settling: is_restart || (is_cluster && !kind.is_disk_fault()),
@@ -197,7 +198,7 @@ impl Timeline {
         let begins = faults.iter().filter_map(|fault| Some(fault.excused()?.from));
         Window {
             from: self.promises.measure.from,
-            to: begins.min().unwrap_or(0),
+            to: begins.min().unwrap_or(TrialTime::START),
         }
     }
 

@@ -1,12 +1,15 @@
 //! What else used the machine during a trial.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
-/// The CPU time that the trial could not use. Times are in nanoseconds, from time zero to the end of the drain.
+/// The CPU time that the trial could not use, from time zero to the end of the drain. CPU times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostLoad {
     /// For how long the machine was observed.
-    pub length: u64,
+    #[serde(with = "crate::time::nanoseconds")]
+    pub length: Duration,
     /// The number of CPUs that Tally may use.
     pub cpus: u32,
     /// The CPU time of other processes than Tally and the service.
@@ -16,9 +19,11 @@ pub struct HostLoad {
     /// The CPU time that the hypervisor gave to other machines.
     pub steal: u64,
     /// For how long other processes kept the CPUs full.
-    pub contended: u64,
+    #[serde(with = "crate::time::nanoseconds")]
+    pub contended: Duration,
     /// For how long, apart from that, steal time was high.
-    pub throttled: u64,
+    #[serde(with = "crate::time::nanoseconds")]
+    pub throttled: Duration,
     /// The CPU time of Tally's own process; 0 in older runs.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub own_cpu: u64,
@@ -29,7 +34,7 @@ pub struct HostLoad {
 
 impl HostLoad {
     /// For how long the machine was short of CPU for a reason that was certainly not the service.
-    pub const fn disturbed_time(&self) -> u64 {
+    pub fn disturbed_time(&self) -> Duration {
         if self.may_include_service {
             self.throttled
         } else {
@@ -39,7 +44,7 @@ impl HostLoad {
 
     /// The share of all CPUs that this much CPU time is, from 0 to 1.
     pub fn share(&self, nanos: u64) -> f64 {
-        let capacity = (self.length as f64 * f64::from(self.cpus)).max(1.0);
+        let capacity = (self.length.as_nanos() as f64 * f64::from(self.cpus)).max(1.0);
         (nanos as f64 / capacity).min(1.0)
     }
 

@@ -1,16 +1,21 @@
 //! The iterations of virtual users, as the history records them.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
+
+use crate::time::TrialTime;
 
 /// An iteration. The record of its last request has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Iteration {
     /// The number of its user in the load, from 0.
     pub user: u32,
-    /// When it began, in nanoseconds since the start of the trial.
-    pub began: u64,
-    /// For how many nanoseconds it occupied its user, with all pauses.
-    pub took: u64,
+    /// When it began.
+    pub began: TrialTime,
+    /// For how long it occupied its user, with all pauses.
+    #[serde(with = "crate::time::nanoseconds")]
+    pub took: Duration,
     /// How it ended.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub ending: Ending,

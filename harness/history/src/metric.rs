@@ -23,6 +23,7 @@ use crate::record::Sample;
 use crate::row::Row;
 use crate::scaling::{Reaction, Scaling};
 use crate::summary::{Counts, FaultTimes, Quantiles, WindowSummary};
+use crate::time::TrialTime;
 use crate::window::Window;
 
 /// What kind of value a metric has, which decides the functions that can be taken of it.
@@ -93,7 +94,7 @@ pub enum Source {
     /// A count of each shutdown of a node, summed over the faults.
     Shutdowns(fn(&Shutdown) -> u64),
     /// The time from each rise in load to an event of the reaction to it.
-    Reactions(fn(&Reaction) -> Option<u64>),
+    Reactions(fn(&Reaction) -> Option<TrialTime>),
     /// A count, computed from the scaling data of some windows.
     Scaling(fn(&Scaling, &[Window]) -> Option<f64>),
     /// Bytes in each sample; none if they could not be measured.

@@ -2,11 +2,14 @@
 //!
 //! A checker of `tally-consistency` compares the recorded inputs and outputs with that model.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tally_consistency::{AnyModel, Dependency};
 
 use crate::is_default;
+use crate::time::TrialTime;
 
 /// The document with the reads that follow the load, as request records. It is written last, so it also shows that the history has
 /// every operation.
@@ -24,8 +27,9 @@ pub struct ModelContract {
     /// The model.
     #[serde(flatten)]
     pub model: AnyModel,
-    /// The longest that an operation can take, in nanoseconds.
-    pub deadline: u64,
+    /// The longest that an operation can take.
+    #[serde(with = "crate::time::nanoseconds")]
+    pub deadline: Duration,
 }
 
 /// [`Op::input`](crate::Op::input), in Jepsen's terms.
@@ -45,10 +49,10 @@ pub struct ModelInput {
     pub client: Option<u64>,
     /// When the operation began, if that was before this request.
     #[serde(skip_serializing_if = "is_default")]
-    pub since: Option<u64>,
+    pub since: Option<TrialTime>,
     /// When the operation completed, if that was after its request had timed out.
     #[serde(skip_serializing_if = "is_default")]
-    pub until: Option<u64>,
+    pub until: Option<TrialTime>,
     /// A driver never completed this dequeue, so it may still hold an element.
     #[serde(rename = "open", skip_serializing_if = "is_default")]
     pub is_open: bool,

@@ -6,11 +6,14 @@ mod stored;
 
 pub(crate) use plain::PlainReader;
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::messages::Messages;
 use crate::status::{Meaning, Status};
+use crate::time::TrialTime;
 
 /// The [samples](Completion::samples) of a stream of server-sent events, each with whether it is a duration. The name of a custom
 /// metric cannot have a dot, so these names cannot clash with one.
@@ -101,8 +104,8 @@ pub struct Op {
     pub node: Option<u16>,
     /// Method and path as in the experiment, with placeholders.
     pub function: String,
-    /// When it was due, in nanoseconds since the start of the trial.
-    pub intended: u64,
+    /// When it was due.
+    pub intended: TrialTime,
     /// What it does to a key, in a trial of an earlier release whose load had `reads` or `writes`.
     pub register: Option<RegisterOp>,
     /// The operation in the terms of its load's model. Only that model's checker interprets it.
@@ -111,7 +114,7 @@ pub struct Op {
 
 impl Op {
     /// An operation that is not a read or write of a key.
-    pub fn new(id: u64, load: u16, function: impl Into<String>, intended: u64) -> Self {
+    pub fn new(id: u64, load: u16, function: impl Into<String>, intended: TrialTime) -> Self {
         Self {
             id,
             load,
@@ -151,17 +154,17 @@ pub enum Observed {
     Value(String),
 }
 
-/// The times of an operation, in nanoseconds since the start of the trial.
+/// The times of an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Timing {
     /// When the first attempt began; none if there was none.
-    pub sent: Option<u64>,
+    pub sent: Option<TrialTime>,
     /// When the first byte of the response arrived.
-    pub first_byte: Option<u64>,
+    pub first_byte: Option<TrialTime>,
     /// When its last byte arrived.
-    pub done: Option<u64>,
+    pub done: Option<TrialTime>,
     /// When the client stopped waiting, if there is no response.
-    pub gave_up: Option<u64>,
+    pub gave_up: Option<TrialTime>,
 }
 
 /// Excerpts of a request as it was sent and of its response, for a reader to check.
@@ -280,7 +283,7 @@ impl Completion {
     }
 
     /// The time from due to its first server-sent event, if it had one.
-    pub(crate) fn time_to_first_event(&self) -> Option<u64> {
+    pub(crate) fn time_to_first_event(&self) -> Option<Duration> {
         let [(event_count, _), (first_event, _), _] = STREAM_SAMPLES;
         let sample = |wanted: &str| {
             let (_, value) = self.samples.iter().find(|(name, _)| name == wanted)?;
@@ -289,7 +292,7 @@ impl Completion {
         if sample(event_count)? == 0 {
             return None;
         }
-        sample(first_event)
+        sample(first_event).map(Duration::from_nanos)
     }
 
     /// Whether the request certainly had no effect, although a check may expect its status.

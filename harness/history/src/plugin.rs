@@ -7,6 +7,7 @@ use crate::error::Result;
 use crate::metric::{Function, Metric};
 use crate::row::Row;
 use crate::summary::{Summary, WindowSummary};
+use crate::time::TrialTime;
 use crate::trial::{TrialReader, TrialWriter};
 use crate::window::Window;
 
@@ -46,7 +47,7 @@ pub trait PluginLine: Any + Debug {
     fn load(&self) -> u16;
 }
 
-/// What a plug-in has measured in one trial. Times are in nanoseconds.
+/// What a plug-in has measured in one trial. Durations are in nanoseconds.
 pub trait Measurements: Debug {
     /// Adds its fields to the summary of a window; `rows` are the requests with a [`Row::tag`] that were due in it.
     fn extend_window(&self, window: &mut WindowSummary, rows: &[&[Row]]);
@@ -59,7 +60,7 @@ pub trait Measurements: Debug {
     fn request_times(&self, metric: Metric, spans: &[Window]) -> Option<Vec<u64>>;
 
     /// A function of one of its own metrics, or of a scaling metric; none if it has no data. The trial lasted until `end`.
-    fn number(&self, function: Function, metric: Metric, spans: &[Window], end: u64) -> Option<f64>;
+    fn number(&self, function: Function, metric: Metric, spans: &[Window], end: TrialTime) -> Option<f64>;
 
     /// What the user should know about the trial, each with its remedy.
     fn warnings(&self) -> Vec<(String, String)>;

@@ -1,5 +1,7 @@
 //! `promises.json`: what an experiment file says about availability.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::window::Window;
@@ -12,13 +14,14 @@ pub fn exceeds_default_budget(share: f64) -> bool {
     share > DEFAULT_ERROR_BUDGET + 1e-7
 }
 
-/// What the service is held to. It follows from the file alone, so no response can change it. Times are in nanoseconds.
+/// What the service is held to. It follows from the file alone, so no response can change it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Promises {
     /// The measure phase.
     pub measure: Window,
     /// How long the service may take to recover once a fault has ended; none if it may stay down.
-    pub recovery: Option<u64>,
+    #[serde(default, with = "crate::time::nanoseconds::option")]
+    pub recovery: Option<Duration>,
     /// Whether clients stay with their node, so that each node has to serve again.
     pub is_pinned: bool,
     /// In the order of the experiment.
@@ -40,7 +43,8 @@ pub struct LoadPromises {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub max_step_errors: Vec<f64>,
     /// The highest limit on latency that an expectation states.
-    pub latency: Option<u64>,
+    #[serde(default, with = "crate::time::nanoseconds::option")]
+    pub latency: Option<Duration>,
     /// Whether users wait for each response before they send again.
     pub is_closed: bool,
 }

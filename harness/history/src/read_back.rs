@@ -5,6 +5,7 @@ use std::ops::Not;
 use serde::{Deserialize, Serialize};
 
 use crate::op::{Cause, Transcript};
+use crate::time::TrialTime;
 
 /// What a read-back found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -46,9 +47,9 @@ pub struct ReadBack {
     pub node: Option<u16>,
     /// When the read was sent, unless the write was simply found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sent: Option<u64>,
+    pub sent: Option<TrialTime>,
     /// When the response arrived.
-    pub at: u64,
+    pub at: TrialTime,
     /// What it shows.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub found: Found,

@@ -1,8 +1,9 @@
 //! The lines of `faults.jsonl` and `series.jsonl`.
 //!
-//! All times are nanoseconds since the start of the trial, by the harness's monotonic clock.
+//! All times are by the harness's monotonic clock.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +11,7 @@ use crate::aftermath::Aftermath;
 use crate::cluster::FaultScope;
 use crate::extra::Extra;
 use crate::recorded_kind::RecordedKind;
+use crate::time::TrialTime;
 
 /// Version of all files in a run directory. Within a version, fields are only added.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -18,7 +20,7 @@ pub const SCHEMA_VERSION: u32 = 1;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Effect {
     /// When it was seen.
-    pub at: u64,
+    pub at: TrialTime,
     /// What was seen: "process 4711 is gone (exit signal 9)".
     pub evidence: String,
 }
@@ -38,11 +40,12 @@ pub struct FaultRecord {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub scope: FaultScope,
     /// When it was planned.
-    pub planned: u64,
+    pub planned: TrialTime,
     /// How long it was to last.
-    pub duration: u64,
+    #[serde(with = "crate::time::nanoseconds")]
+    pub duration: Duration,
     /// When the injection was requested.
-    pub requested: Option<u64>,
+    pub requested: Option<TrialTime>,
     /// When it was seen to have taken effect.
     pub effective: Option<Effect>,
     /// First failed or late request that it explains.
@@ -53,10 +56,10 @@ pub struct FaultRecord {
     pub recovered: Option<Effect>,
     /// For a service: when each load, and each `LOAD.STEP`, had recovered. Those that did not are missing.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub recovered_by_load: BTreeMap<String, u64>,
+    pub recovered_by_load: BTreeMap<String, TrialTime>,
     /// For those that never recovered: when the last request that failed in their outage was sent.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub failing_by_load: BTreeMap<String, u64>,
+    pub failing_by_load: BTreeMap<String, TrialTime>,
     /// When the fault itself had ended (process resumed, restarted or replaced).
     pub healed: Option<Effect>,
     /// What it did to files and requests.
@@ -81,13 +84,17 @@ impl FaultRecord {
         RecordedKind::from_name(&self.kind)
     }
 
+    /// When it was to end.
+    pub fn planned_end(&self) -> TrialTime {
+        self.planned + self.duration
+    }
+
     /// When it was over; none if it may still be active. A disk fault or a memory limit without an effect still ends by itself.
-    pub fn end(&self) -> Option<u64> {
+    pub fn end(&self) -> Option<TrialTime> {
         if let Some(healed) = &self.healed {
             Some(healed.at)
         } else if self.recorded_kind().expires_without_effect() && self.effective.is_none() {
-            self.requested
-                .map(|requested| requested.saturating_add(self.duration))
+            self.requested.map(|requested| requested + self.duration)
         } else {
             None
         }
@@ -98,8 +105,14 @@ impl FaultRecord {
         self.aftermath.one_way && self.aftermath.retired.is_empty()
     }
 
-    /// A planned fault that has not begun. Times are nanoseconds since the start of the trial.
-    pub fn planned(name: &str, kind: &str, role: impl Into<String>, at: u64, duration: u64) -> Self {
+    /// A planned fault that has not begun.
+    pub fn planned(
+        name: &str,
+        kind: &str,
+        role: impl Into<String>,
+        at: TrialTime,
+        duration: Duration,
+    ) -> Self {
         Self {
             name: name.to_owned(),
             kind: kind.to_owned(),
@@ -126,7 +139,7 @@ impl FaultRecord {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     /// When the sample was taken.
-    pub at: u64,
+    pub at: TrialTime,
     /// The fields of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,

@@ -1,6 +1,9 @@
 //! The compact form in which an analysis keeps a request: its due time, three durations, and how it ended.
 
+use std::time::Duration;
+
 use crate::op::{Cause, Outcome, RequestRecord, Timing};
+use crate::time::TrialTime;
 use crate::window::Window;
 
 /// How a request ended.
@@ -27,11 +30,11 @@ pub enum End {
 /// Stands for a time that was not observed; an `Option` would make rows half as large again.
 const UNKNOWN: u64 = u64::MAX;
 
-/// One request. Times are in nanoseconds.
+/// One request. Its durations are numbers of nanoseconds, as histograms take them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The time that decides its windows: when it was due, unless it was [moved](Row::move_to).
-    pub(crate) window_time: u64,
+    pub(crate) window_time: TrialTime,
     /// How much later that time is than the real due time.
     moved_by: u64,
     lag: u64,
@@ -56,10 +59,10 @@ pub struct Row {
 
 impl Row {
     /// A request that was due at `intended`, and neither accepted nor retried.
-    pub fn new(intended: u64, timing: Timing, end: End) -> Self {
-        let since = |later: Option<u64>, earlier: Option<u64>| {
+    pub fn new(intended: TrialTime, timing: Timing, end: End) -> Self {
+        let since = |later: Option<TrialTime>, earlier: Option<TrialTime>| {
             let both = later.zip(earlier);
-            both.map_or(UNKNOWN, |(later, earlier)| later.saturating_sub(earlier))
+            both.map_or(UNKNOWN, |(later, earlier)| later.nanos_since(earlier))
         };
         Self {
             window_time: intended,
@@ -107,7 +110,7 @@ impl Row {
     }
 
     /// Not a request, but a `value` of the series `tag` that belongs to the time `at`.
-    pub(crate) fn sample(at: u64, class: u32, tag: u8, end: End, value: f64) -> Self {
+    pub(crate) fn sample(at: TrialTime, class: u32, tag: u8, end: End, value: f64) -> Self {
         Self {
             duration: value.to_bits(),
             class,
@@ -131,7 +134,7 @@ impl Row {
         ]);
         let pack = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
         [
-            self.window_time,
+            self.window_time.0,
             self.lag,
             self.first_byte,
             self.duration,
@@ -155,7 +158,7 @@ impl Row {
         ] = words.map(u64::from_le_bytes);
         let [end, accepted, flag_bits, tag, ..] = flags_and_class.to_le_bytes();
         Self {
-            window_time: intended,
+            window_time: TrialTime(intended),
             moved_by,
             lag,
             first_byte,
@@ -175,35 +178,40 @@ impl Row {
     }
 
     /// Counts the request in the windows of the later time `at`, when a fault caught it. Its durations do not change.
-    pub(crate) const fn move_to(mut self, at: u64) -> Self {
-        self.moved_by = at - self.due();
+    pub(crate) const fn move_to(mut self, at: TrialTime) -> Self {
+        self.moved_by = at.nanos_since(self.due());
         self.window_time = at;
         self
     }
 
     /// When it was due.
-    pub(crate) const fn due(&self) -> u64 {
-        self.window_time - self.moved_by
+    pub(crate) const fn due(&self) -> TrialTime {
+        TrialTime(self.window_time.0 - self.moved_by)
+    }
+
+    /// The instant at which one of its durations ends.
+    const fn after_due(&self, nanos: u64) -> TrialTime {
+        TrialTime(self.due().0.saturating_add(nanos))
     }
 
     /// When the client stopped waiting, or its due time if that is unknown.
-    pub(crate) fn ended_at(&self) -> u64 {
-        self.due().saturating_add(self.waited().unwrap_or(0))
+    pub(crate) fn ended_at(&self) -> TrialTime {
+        self.after_due(self.waited().unwrap_or(0))
     }
 
     /// When its successful response arrived.
-    pub(crate) fn arrival(&self) -> Option<u64> {
+    pub(crate) fn arrival(&self) -> Option<TrialTime> {
         if self.end != End::Answered {
             return None;
         }
         let duration = self.duration()?;
-        Some(self.due().saturating_add(duration))
+        Some(self.after_due(duration))
     }
 
     /// When its response showed that the service was working: a success, or an error that the request alone decides.
-    pub(crate) fn served_at(&self) -> Option<u64> {
+    pub(crate) fn served_at(&self) -> Option<TrialTime> {
         if self.is_deterministic {
-            Some(self.due().saturating_add(self.duration()?))
+            Some(self.after_due(self.duration()?))
         } else {
             self.arrival()
         }
@@ -253,7 +261,7 @@ pub(crate) fn due_in(rows: &[Row], span: Window) -> &[Row] {
 /// without a recorded end is assumed to last twice as long as the slowest request that ended just before.
 pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
     let before = Window {
-        from: impact.from.saturating_sub(1_000_000_000),
+        from: impact.from - Duration::from_secs(1),
         to: impact.from,
     };
     let recent = || {
@@ -261,7 +269,7 @@ pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
             .iter()
             .filter(|row| row.lag().is_some() && row.moved_by == 0)
     };
-    let age_at_fault = |row: &Row| impact.from - row.window_time;
+    let age_at_fault = |row: &Row| impact.from.nanos_since(row.window_time);
     let ended = recent().filter(|row| row.has_response && row.duration < age_at_fault(row));
     let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
     let time_in_flight = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));
@@ -281,11 +289,15 @@ mod tests {
     fn a_fault_has_the_requests_that_were_in_flight() {
         let row = |(intended, duration): (u64, Option<u64>)| {
             let timing = Timing {
-                sent: Some(intended),
-                done: duration.map(|duration| intended + duration),
+                sent: Some(TrialTime(intended)),
+                done: duration.map(|duration| TrialTime(intended + duration)),
                 ..Timing::default()
             };
-            Row::new(intended, timing, End::Answered)
+            Row::new(TrialTime(intended), timing, End::Answered)
+        };
+        let window = |from| Window {
+            from: TrialTime(from),
+            to: TrialTime(200),
         };
         for (request, from) in [
             ((98, None), 98),
@@ -293,9 +305,8 @@ mod tests {
             ((70, None), 100),
             ((90, Some(5)), 100),
         ] {
-            let impact =
-                with_requests_in_flight(Window { from: 100, to: 200 }, &[(50, Some(5)), request].map(row));
-            assert_eq!(impact, Window { from, to: 200 }, "{request:?}");
+            let impact = with_requests_in_flight(window(100), &[(50, Some(5)), request].map(row));
+            assert_eq!(impact, window(from), "{request:?}");
         }
     }
 }

@@ -1,18 +1,19 @@
 //! How an autoscaled system followed its load: how soon capacity was added, and what that cost.
 
+use crate::time::TrialTime;
 use crate::window::Window;
 
-/// The response of an autoscaler to one rise in load. Times are nanoseconds since the start of the trial; none if not seen.
+/// The response of an autoscaler to one rise in load. A time is none if it was not seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reaction {
     /// The earliest of its events, which decides the window that it belongs to.
-    pub begin: u64,
+    pub begin: TrialTime,
     /// When the load rose.
-    pub rise: Option<u64>,
+    pub rise: Option<TrialTime>,
     /// When the autoscaler asked for more capacity.
-    pub decided: Option<u64>,
+    pub decided: Option<TrialTime>,
     /// When the new capacity served requests.
-    pub served: Option<u64>,
+    pub served: Option<TrialTime>,
     /// Whether a missing time is unknown, rather than not applicable because nothing had to happen.
     pub is_open: bool,
 }
@@ -23,17 +24,21 @@ pub struct Scaling {
     /// The reactions, in the order in which they began.
     pub reactions: Vec<Reaction>,
     /// Each change in the number of pods, with its time; empty if that is unknown.
-    pub pods: Vec<(u64, f64)>,
+    pub pods: Vec<(TrialTime, f64)>,
     /// When the desired size changed direction; none if that is unknown.
-    pub reversals: Option<Vec<u64>>,
+    pub reversals: Option<Vec<TrialTime>>,
     /// The end of the observations.
-    pub end: u64,
+    pub end: TrialTime,
 }
 
 impl Scaling {
-    /// For each reaction that began in `spans`, the time from the rise in load to `event`.
+    /// For each reaction that began in `spans`, the nanoseconds from the rise in load to `event`.
     /// An unknown delay is none; a reaction in which nothing had to happen is left out.
-    pub(crate) fn delays(&self, spans: &[Window], event: fn(&Reaction) -> Option<u64>) -> Vec<Option<u64>> {
+    pub(crate) fn delays(
+        &self,
+        spans: &[Window],
+        event: fn(&Reaction) -> Option<TrialTime>,
+    ) -> Vec<Option<u64>> {
         let inside = self
             .reactions
             .iter()
@@ -41,7 +46,7 @@ impl Scaling {
         let delays = inside.filter_map(|reaction| {
             let delay = event(reaction)
                 .zip(reaction.rise)
-                .map(|(at, rise)| at.saturating_sub(rise));
+                .map(|(at, rise)| at.nanos_since(rise));
             (delay.is_some() || reaction.is_open).then_some(delay)
         });
         delays.collect()
@@ -57,13 +62,13 @@ impl Scaling {
     }
 
     /// The end of the last of `spans`; if that is open-ended, the end of the observations.
-    pub fn end_of(&self, spans: &[Window]) -> u64 {
+    pub fn end_of(&self, spans: &[Window]) -> TrialTime {
         let end = spans.iter().map(|span| span.to).max();
-        end.filter(|end| *end < u64::MAX).unwrap_or(self.end)
+        end.and_then(TrialTime::finite).unwrap_or(self.end)
     }
 
     /// The area below a step curve within `spans`, with time in seconds. Each point is a time and the value from then on.
-    pub fn area(&self, curve: &[(u64, f64)], spans: &[Window]) -> f64 {
+    pub fn area(&self, curve: &[(TrialTime, f64)], spans: &[Window]) -> f64 {
         let ends = curve
             .iter()
             .skip(1)
@@ -74,7 +79,7 @@ impl Scaling {
                 from,
                 to: to.max(from),
             };
-            let length: u64 = spans.iter().map(|span| span.intersect(held).length()).sum();
+            let length: u64 = spans.iter().map(|span| span.intersect(held).nanos()).sum();
             size * length as f64 / 1e9
         });
         // `sum` would give -0.0 for an empty curve.
@@ -83,7 +88,7 @@ impl Scaling {
 }
 
 /// The times at which a series changed direction.
-pub fn reversals(series: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
+pub fn reversals(series: impl Iterator<Item = (TrialTime, f64)>) -> Vec<TrialTime> {
     let mut times = Vec::new();
     let mut previous = None;
     let mut was_growing = None;

@@ -7,21 +7,21 @@ use serde::{Deserialize, Serialize};
 use crate::bounds::Bounds;
 use crate::metric::Function;
 use crate::summary::ScrapedSeries;
+use crate::time::TrialTime;
 use crate::window::Window;
 
 /// The file's name in a trial's folder.
 pub const SCRAPES: &str = "scrapes.jsonl";
-const SECOND: u64 = 1_000_000_000;
 /// Times beyond a day count in its last second, which bounds the memory.
 const LAST_SECOND: u64 = 86_399;
 
-/// One request to an endpoint. Times are nanoseconds since the start of the trial.
+/// One request to an endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Scrape {
     /// When it was sent.
-    pub sent: u64,
+    pub sent: TrialTime,
     /// When it ended.
-    pub at: u64,
+    pub at: TrialTime,
     /// Each metric of the endpoint, by its name in the experiment; none if the scrape gave no value for it.
     pub values: BTreeMap<String, Option<f64>>,
     /// Why it failed.
@@ -47,7 +47,8 @@ impl Scrapes {
         spans: &[Window],
         faults: &[Window],
     ) -> (Vec<(Bounds, u64)>, u64) {
-        let (mut values, mut unexplained, mut may_be_absent, mut previous) = (Vec::new(), 0, true, 0);
+        let (mut values, mut unexplained, mut may_be_absent, mut previous) =
+            (Vec::new(), 0, true, TrialTime::START);
         let mut absences = 0;
         for scrape in &self.0 {
             let Some(value) = scrape.values.get(name) else {
@@ -84,7 +85,7 @@ impl Scrapes {
         // With each series goes the value of its latest scrape.
         let mut all = BTreeMap::<&String, (ScrapedSeries, Option<f64>)>::new();
         for scrape in &self.0 {
-            let second = (scrape.sent / SECOND).min(LAST_SECOND) as usize;
+            let second = scrape.sent.second().min(LAST_SECOND) as usize;
             for (name, value) in &scrape.values {
                 let (series, latest) = all.entry(name).or_default();
                 series.failed += u64::from(scrape.error.is_some());
@@ -108,12 +109,14 @@ impl Scrapes {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn scrapes(values: &[(u64, Option<f64>)]) -> Scrapes {
         let scrape = |&(second, value): &(u64, Option<f64>)| Scrape {
-            sent: second * SECOND,
-            at: second * SECOND + 5,
+            sent: TrialTime::from_secs(second),
+            at: TrialTime::from_secs(second) + Duration::from_nanos(5),
             values: [("queue".to_owned(), value)].into(),
             error: value.is_none().then(|| "refused".to_owned()),
         };
@@ -125,8 +128,8 @@ mod tests {
         let mut scrapes = scrapes(&[(0, None), (1, Some(1.0)), (2, None), (3, None), (4, Some(1.0))]);
         scrapes.0.iter_mut().for_each(|scrape| scrape.error = None);
         let restart = Window {
-            from: 2 * SECOND,
-            to: 2 * SECOND + 1,
+            from: TrialTime::from_secs(2),
+            to: TrialTime::from_secs(2) + Duration::from_nanos(1),
         };
         assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[]).1, 2);
         assert_eq!(scrapes.within("queue", &[Window::ALWAYS], &[restart]).1, 0);
@@ -141,8 +144,8 @@ mod tests {
             let mut scrapes = scrapes(&values);
             scrapes.0.iter_mut().for_each(|scrape| scrape.error = None);
             let fault = Window {
-                from: fault_at * SECOND,
-                to: fault_at * SECOND + 9,
+                from: TrialTime::from_secs(fault_at),
+                to: TrialTime::from_secs(fault_at) + Duration::from_nanos(9),
             };
             let (_, missing) = scrapes.within("queue", &[Window::ALWAYS], &[fault]);
             let is_absent_at_the_end = values[5].1.is_none() && fault_at != 5;
@@ -167,8 +170,8 @@ mod tests {
 
         let unexplained = |from: u64, to: u64| {
             let fault = Window {
-                from: from * SECOND,
-                to: to * SECOND,
+                from: TrialTime::from_secs(from),
+                to: TrialTime::from_secs(to),
             };
             scrapes.within("queue", &[Window::ALWAYS], &[fault]).1
         };

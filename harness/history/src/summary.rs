@@ -5,9 +5,11 @@ mod breakdown;
 pub use breakdown::{Breakdown, CheckCounts, CustomSummary, Group, UserSummary};
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
+use tally_base::nanos;
 
 use crate::cluster::ClusterSummary;
 use crate::coverage::Coverage;
@@ -18,8 +20,8 @@ use crate::usage::ProgramUsage;
 use crate::validity::has_enough_samples;
 use crate::window::Window;
 
-/// A request sent more than this many nanoseconds after it was due counts as late.
-const LATE_THRESHOLD: u64 = 5_000_000;
+/// A request sent more than this long after it was due counts as late.
+const LATE_THRESHOLD: Duration = Duration::from_millis(5);
 /// The longest duration that a histogram can record, in nanoseconds: an hour.
 const HISTOGRAM_MAX: u64 = 3_600_000_000_000;
 
@@ -187,7 +189,7 @@ impl Counts {
         // Only a request that was sent has a lag.
         let lag = row.lag();
         self.sent += u64::from(lag.is_some());
-        self.late += u64::from(lag.is_some_and(|lag| lag > LATE_THRESHOLD));
+        self.late += u64::from(lag.is_some_and(|lag| lag > nanos(LATE_THRESHOLD)));
         self.dropped += u64::from(lag.is_none());
         self.refused += u64::from(row.end == End::Refused);
         self.accepted += u64::from(row.accepted);
@@ -243,11 +245,16 @@ pub struct WindowSummary {
     pub name: String,
     /// Its spans.
     pub spans: Vec<Window>,
-    /// Its length in nanoseconds, excluding any time after the end of the load.
-    pub length: u64,
+    /// Its length, excluding any time after the end of the load.
+    #[serde(with = "crate::time::nanoseconds")]
+    pub length: Duration,
     /// The part of `length` in which requests were sent, if a fixed number of iterations ended that earlier.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub sending_length: Option<u64>,
+    #[serde(
+        default,
+        with = "crate::time::nanoseconds::option",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub sending_length: Option<Duration>,
     /// What became of its requests.
     pub counts: Counts,
     /// For a service: the requests that did not succeed, by cause, the most frequent first.
@@ -275,14 +282,14 @@ pub struct WindowSummary {
 impl WindowSummary {
     /// Sent requests per second; none for an empty window.
     pub fn rate(&self) -> Option<f64> {
-        let length = self.sending_length.unwrap_or(self.length).max(1);
-        (self.length > 0).then(|| self.counts.sent as f64 * 1e9 / length as f64)
+        let length = nanos(self.sending_length.unwrap_or(self.length)).max(1);
+        (!self.length.is_zero()).then(|| self.counts.sent as f64 * 1e9 / length as f64)
     }
 
     /// Successful responses that arrived per second; none for an empty window.
     pub fn goodput(&self) -> Option<f64> {
         let completed = self.counts.completed.unwrap_or(self.counts.answered);
-        (self.length > 0).then(|| completed as f64 * 1e9 / self.length as f64)
+        (!self.length.is_zero()).then(|| completed as f64 * 1e9 / nanos(self.length) as f64)
     }
 }
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Result;
 use crate::lines::for_each_line;
+use crate::time::TrialTime;
 
-const SECOND: u64 = 1_000_000_000;
 /// Times beyond a day count in its last second, which bounds the memory.
 const LAST_SECOND: u64 = 86_399;
 pub(crate) const FILE: &str = "usage.jsonl";
@@ -15,8 +15,8 @@ pub(crate) const FILE: &str = "usage.jsonl";
 /// One line of `usage.jsonl`: one program, with all its processes, at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsageSample {
-    /// Nanoseconds since the start of the trial.
-    pub at: u64,
+    /// When it was taken.
+    pub at: TrialTime,
     /// The name of the program or node.
     pub program: String,
     /// Resident bytes.
@@ -68,13 +68,13 @@ pub struct ProgramUsage {
     pub cpu_percent: Vec<u64>,
 }
 
-/// Builds the summary of one program from its samples. Times are in nanoseconds.
+/// Builds the summary of one program from its samples. CPU times are in nanoseconds.
 struct UsageAccumulator {
     usage: ProgramUsage,
     /// The CPU time in the program's first sample.
     initial_cpu: u64,
     /// When the first sample of the current second was taken.
-    second_started_at: u64,
+    second_started_at: TrialTime,
     /// The value of `usage.cpu_time` at `second_started_at`.
     cpu_at_second_start: u64,
 }
@@ -97,11 +97,11 @@ impl UsageAccumulator {
         // The time of a process that has exited is missing until it is reaped.
         usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(self.initial_cpu));
 
-        let second = (sample.at / SECOND).min(LAST_SECOND) as usize;
+        let second = sample.at.second().min(LAST_SECOND) as usize;
         let starts_new_second = second >= usage.rss.len();
         if starts_new_second {
             let cpu_used = usage.cpu_time - self.cpu_at_second_start;
-            let elapsed = sample.at.saturating_sub(self.second_started_at).max(1);
+            let elapsed = sample.at.nanos_since(self.second_started_at).max(1);
             // `resize` also fills any seconds that had no sample. CPU use is known only for seconds that have ended.
             usage
                 .cpu_percent

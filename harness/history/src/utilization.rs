@@ -84,7 +84,7 @@ impl Sums {
 
     fn add(&mut self, sample: &UsageSample) {
         self.samples += 1;
-        self.elapsed = sample.at.saturating_sub(self.first.at);
+        self.elapsed = sample.at.nanos_since(self.first.at);
         // The time of a process that has exited is missing until it is reaped.
         self.cpu = self.cpu.max(sample.cpu.saturating_sub(self.first.cpu));
         self.busiest_thread += sample.threads.busiest;

@@ -1,8 +1,11 @@
 //! `visibility.jsonl`: how long after their acknowledgement a sample of the writes could be read.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::bounds::{Bounds, percentile, rank_below_percentile};
+use crate::time::TrialTime;
 
 /// The file's name in a trial's folder.
 pub const VISIBILITY: &str = "visibility.jsonl";
@@ -14,14 +17,16 @@ const RISK: f64 = 0.05;
 pub struct SampledWrite {
     /// The index of its load.
     pub load: u16,
-    /// When it was acknowledged, in nanoseconds since the start of the trial.
-    pub acked: u64,
+    /// When it was acknowledged.
+    pub acked: TrialTime,
     /// How many writes of its load it stands for: itself, and those since the previous sample.
     pub stands_for: u64,
-    /// The nanoseconds from its acknowledgement until the last read that missed it was sent; 0 if none did.
-    pub missed_after: u64,
+    /// The time from its acknowledgement until the last read that missed it was sent; zero if none did.
+    #[serde(with = "crate::time::nanoseconds")]
+    pub missed_after: Duration,
     /// The same until the response that showed it had arrived; none if no read found it.
-    pub found_after: Option<u64>,
+    #[serde(default, with = "crate::time::nanoseconds::option")]
+    pub found_after: Option<Duration>,
 }
 
 /// The bounds of the percentile at `share` of the delays of all writes, from their `sample`. None if that is empty.
@@ -46,9 +51,13 @@ pub(crate) fn percentile_bounds(sample: &[&SampledWrite], share: f64) -> Option<
             sample.iter().map(|write| (side(write), weight(write))).collect(),
         )
     };
-    let found = |write: &SampledWrite| write.found_after.map_or(f64::INFINITY, |nanos| nanos as f64);
+    let found = |write: &SampledWrite| {
+        write
+            .found_after
+            .map_or(f64::INFINITY, |after| after.as_nanos() as f64)
+    };
     Some(Bounds {
-        low: at(share_below(share), |write| write.missed_after as f64).unwrap_or(0.0),
+        low: at(share_below(share), |write| write.missed_after.as_nanos() as f64).unwrap_or(0.0),
         high: at(share_below(1.0 - share).map(|above| 1.0 - above), found).unwrap_or(f64::INFINITY),
     })
 }
@@ -71,8 +80,8 @@ mod tests {
             let draw = u64::from_le_bytes(bytes);
             SampledWrite {
                 stands_for: 8 + draw / 1_000 % 17,
-                missed_after: draw % 1_000,
-                found_after: Some(draw % 1_000 + 1),
+                missed_after: Duration::from_nanos(draw % 1_000),
+                found_after: Some(Duration::from_nanos(draw % 1_000 + 1)),
                 ..SampledWrite::default()
             }
         };

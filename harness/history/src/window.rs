@@ -2,34 +2,47 @@
 //!
 //! Windows of overlapping faults overlap, and a request counts in each.
 
+use std::ops::Range;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use crate::record::FaultRecord;
+use crate::time::TrialTime;
 use crate::window_name;
 
-/// From `from` (included) to `to` (excluded), in nanoseconds since the start of the trial.
+/// From `from` (included) to `to` (excluded).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Window {
     /// First moment inside.
-    pub from: u64,
+    pub from: TrialTime,
     /// First moment after.
-    pub to: u64,
+    pub to: TrialTime,
 }
 
 impl Window {
     /// Everything.
     pub const ALWAYS: Self = Self {
-        from: 0,
-        to: u64::MAX,
+        from: TrialTime::START,
+        to: TrialTime::NEVER,
     };
 
+    /// The second with this index.
+    pub const fn of_second(second: u64) -> Self {
+        Self {
+            from: TrialTime::from_secs(second),
+            to: TrialTime::from_secs(second + 1),
+        }
+    }
+
     /// True if `at` is inside.
-    pub const fn contains(self, at: u64) -> bool {
+    #[inline]
+    pub fn contains(self, at: TrialTime) -> bool {
         self.from <= at && at < self.to
     }
 
     /// True if `at` is inside one of `spans`.
-    pub fn any_contains(spans: &[Self], at: u64) -> bool {
+    pub fn any_contains(spans: &[Self], at: TrialTime) -> bool {
         spans.iter().any(|span| span.contains(at))
     }
 
@@ -47,9 +60,25 @@ impl Window {
         gaps(self, &merged(others))
     }
 
-    /// Its length in nanoseconds.
-    pub const fn length(self) -> u64 {
-        self.to.saturating_sub(self.from)
+    /// Its length.
+    pub const fn length(self) -> Duration {
+        self.to.since(self.from)
+    }
+
+    /// Its length as a number, for statistics.
+    pub const fn nanos(self) -> u64 {
+        self.to.nanos_since(self.from)
+    }
+
+    /// The indices of the seconds that are wholly inside.
+    pub fn whole_seconds(self) -> Range<u64> {
+        let first = self.from.second();
+        first + u64::from(TrialTime::from_secs(first) < self.from)..self.to.second()
+    }
+
+    /// Whether no instant is inside.
+    pub(crate) fn is_empty(self) -> bool {
+        self.to <= self.from
     }
 }
 
@@ -60,7 +89,7 @@ impl FaultRecord {
         let to = self
             .healed
             .as_ref()
-            .map_or(u64::MAX, |healed| healed.at.max(from));
+            .map_or(TrialTime::NEVER, |healed| healed.at.max(from));
         Some(Window { from, to })
     }
 
@@ -69,7 +98,7 @@ impl FaultRecord {
         let effective = self.effective.as_ref().map(|effect| effect.at);
         let recovered = match (&self.healed, &self.recovered) {
             (Some(healed), Some(recovered)) => healed.at.max(recovered.at),
-            _ => u64::MAX,
+            _ => TrialTime::NEVER,
         };
         Some(Window {
             from: self.requested.into_iter().chain(effective).min()?,
@@ -94,10 +123,10 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     // The latest of the times that are known: `None` is less than any `Some`.
     let ended = time_of(&fault.healed)
         .max(time_of(&fault.recovered))
-        .max(last_failure.map(|last| last + 1));
+        .max(last_failure.map(|last| last.next()));
     let to = ended
-        .unwrap_or(fault.planned.saturating_add(fault.duration))
-        .min(fault.aftermath.deadline.unwrap_or(u64::MAX))
+        .unwrap_or(fault.planned_end())
+        .min(fault.aftermath.deadline.unwrap_or(TrialTime::NEVER))
         .max(from);
     Window { from, to }
 }
@@ -112,7 +141,7 @@ pub(crate) fn named(
 ) -> Vec<(String, Vec<Window>)> {
     let impacts = sorted_impacts(measure, faults, impact_of);
 
-    let within_measure = |from: u64, to: u64| {
+    let within_measure = |from: TrialTime, to: TrialTime| {
         Window {
             from,
             to: to.max(from),
@@ -123,7 +152,7 @@ pub(crate) fn named(
         .iter()
         .map(|(_, impact)| impact.from)
         .min()
-        .unwrap_or(u64::MAX);
+        .unwrap_or(TrialTime::NEVER);
     let last_fault_end = impacts.iter().map(|(_, impact)| impact.to).max();
     let during = merged(impacts.iter().map(|(_, window)| *window));
     let mut windows = vec![
@@ -131,7 +160,7 @@ pub(crate) fn named(
         (window_name::STEADY.to_owned(), gaps(measure, &during)),
         (
             window_name::BEFORE.to_owned(),
-            vec![within_measure(0, first_fault_start)],
+            vec![within_measure(TrialTime::START, first_fault_start)],
         ),
         (
             window_name::DURING.to_owned(),
@@ -140,7 +169,7 @@ pub(crate) fn named(
         (
             window_name::AFTER.to_owned(),
             last_fault_end
-                .map(|end| within_measure(end, u64::MAX))
+                .map(|end| within_measure(end, TrialTime::NEVER))
                 .into_iter()
                 .collect(),
         ),
@@ -152,13 +181,13 @@ pub(crate) fn named(
             .map(|(_, impact)| impact.to)
             .filter(|to| *to <= window.from)
             .max()
-            .unwrap_or(0);
+            .unwrap_or(TrialTime::START);
         let next_start = impacts
             .iter()
             .map(|(_, impact)| impact.from)
             .filter(|from| *from >= window.to)
             .min()
-            .unwrap_or(u64::MAX);
+            .unwrap_or(TrialTime::NEVER);
         let spans = [
             (window_name::BEFORE, within_measure(previous_end, window.from)),
             (window_name::DURING, window.intersect(measure)),
@@ -187,7 +216,7 @@ fn sorted_impacts(
         .map(|fault| (fault.name.as_str(), impact_of(fault)))
         .collect();
     // If a fault is never undone, has no deadline and left a load failing, its window lasts until the next fault.
-    let begins: Vec<u64> = impacts.iter().map(|(_, window)| window.from).collect();
+    let begins: Vec<TrialTime> = impacts.iter().map(|(_, window)| window.from).collect();
     for (fault, (_, window)) in faults.iter().zip(&mut impacts) {
         if fault.aftermath.one_way && fault.aftermath.deadline.is_none() && !fault.failing_by_load.is_empty()
         {
@@ -239,7 +268,7 @@ fn gaps(whole: Window, covered: &[Window]) -> Vec<Window> {
         }
         .intersect(whole),
     );
-    spans.retain(|span| span.length() > 0);
+    spans.retain(|span| !span.is_empty());
     spans
 }
 
@@ -251,7 +280,15 @@ mod tests {
         super::named(measure, faults, of_fault)
     }
 
+    fn window(from: u64, to: u64) -> Window {
+        Window {
+            from: TrialTime(from),
+            to: TrialTime(to),
+        }
+    }
+
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {
+        let Window { from, to } = window(from, to);
         let effect = |at| {
             Some(crate::Effect {
                 at,
@@ -262,19 +299,19 @@ mod tests {
             requested: Some(from),
             effective: effect(from),
             healed: effect(to),
-            ..FaultRecord::planned(name, "kill", "worker", from, to - from)
+            ..FaultRecord::planned(name, "kill", "worker", from, to.since(from))
         }
     }
 
     fn spans(windows: &[(String, Vec<Window>)], name: &str) -> Vec<(u64, u64)> {
         let found = windows.iter().find(|(known, _)| known == name);
-        found.map_or_default(|(_, spans)| spans.iter().map(|w| (w.from, w.to)).collect())
+        found.map_or_default(|(_, spans)| spans.iter().map(|w| (w.from.0, w.to.0)).collect())
     }
 
     /// Two faults cut a trial into before, during and after, and the steady rest is exactly what they leave.
     #[test]
     fn faults_cut_a_trial_into_windows() {
-        let measure = Window { from: 10, to: 100 };
+        let measure = window(10, 100);
         let windows = named(measure, &[fault("b", 60, 70), fault("a", 30, 40)]);
         for (name, expected) in [
             ("always", vec![(10, 100)]),
@@ -293,10 +330,7 @@ mod tests {
     /// Overlapping faults are one span of `during`, so no request counts twice there.
     #[test]
     fn overlapping_faults_count_once() {
-        let windows = named(
-            Window { from: 0, to: 100 },
-            &[fault("a", 30, 50), fault("b", 40, 60)],
-        );
+        let windows = named(window(0, 100), &[fault("a", 30, 50), fault("b", 40, 60)]);
         assert_eq!(spans(&windows, "during"), [(30, 60)]);
         assert_eq!(spans(&windows, "steady"), [(0, 30), (60, 100)]);
     }
@@ -305,7 +339,7 @@ mod tests {
     #[test]
     fn a_fault_that_comes_again_is_one_window() {
         let faults = [fault("crash#1", 20, 30), fault("crash#2", 50, 60)];
-        let windows = named(Window { from: 0, to: 100 }, &faults);
+        let windows = named(window(0, 100), &faults);
         assert_eq!(spans(&windows, "during:crash"), [(20, 30), (50, 60)]);
         assert_eq!(spans(&windows, "after:crash"), [(30, 50), (60, 100)]);
         assert!(spans(&windows, "during:crash#1").is_empty());
@@ -314,7 +348,7 @@ mod tests {
     /// Without faults everything is steady and before; nothing is during or after.
     #[test]
     fn a_trial_without_faults_is_steady() {
-        let windows = named(Window { from: 5, to: 9 }, &[]);
+        let windows = named(window(5, 9), &[]);
         assert_eq!(spans(&windows, "steady"), [(5, 9)]);
         assert_eq!(spans(&windows, "before"), [(5, 9)]);
         assert!(spans(&windows, "during").is_empty() && spans(&windows, "after").is_empty());

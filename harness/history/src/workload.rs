@@ -7,12 +7,14 @@ mod reaction;
 mod status;
 
 use std::path::Path;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::Result;
 use crate::lines::LineWriter;
+use crate::time::TrialTime;
 
 pub use reaction::{WorkloadRise, WorkloadStage, WorkloadSummary};
 
@@ -35,6 +37,13 @@ pub struct WorkloadLine {
     /// The recorded event.
     #[serde(flatten)]
     pub fact: WorkloadFact,
+}
+
+impl WorkloadLine {
+    /// Its time within the trial: the start, for the state before that.
+    pub fn time(&self) -> TrialTime {
+        TrialTime(self.at.max(0).unsigned_abs())
+    }
 }
 
 /// The event that a line records.
@@ -75,9 +84,13 @@ pub enum WorkloadFact {
         /// The largest ratio of a metric to its target: above 1 the autoscaler wants more pods. None before it has read a metric.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pressure: Option<f64>,
-        /// The age of the oldest sample that the autoscaler can have read, in nanoseconds; none if unknown.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        age: Option<u64>,
+        /// The age of the oldest sample that the autoscaler can have read; none if unknown.
+        #[serde(
+            default,
+            with = "crate::time::nanoseconds::option",
+            skip_serializing_if = "Option::is_none"
+        )]
+        age: Option<Duration>,
         /// `currentMetrics`, as the server has them.
         metrics: Value,
         /// Its conditions.
@@ -143,9 +156,4 @@ pub struct PodState {
     /// Why the pod is stuck: `Unschedulable: 0/2 nodes are available`; empty if it is not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stuck: String,
-}
-
-/// Converts to a time within the trial; earlier times become 0.
-fn trial_time(at: i64) -> u64 {
-    at.max(0).unsigned_abs()
 }

@@ -2,13 +2,19 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
+use std::time::Duration;
+
 use tally_history::{
     Analysis, Cause, Completion, Contract, Effect, Ending, FaultRecord, Function, Iteration, LoadContract,
     Metric, Op, Outcome, RequestRecord, RoleObservation, STREAM_SAMPLES, Selection, Timing, TrialReader,
-    TrialWriter, UsageSample, Victim, Window,
+    TrialTime, TrialWriter, UsageSample, Victim, Window,
 };
 
 const MS: u64 = 1_000_000;
+
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MS)
+}
 
 /// Ten seconds with a request every millisecond, alternating between two steps and among three nodes. Writes take 2 ms, and
 /// reads 1 ms. `fails` gets the millisecond, whether it is a write, and the node.
@@ -28,17 +34,17 @@ fn trial(fails: impl Fn(u64, bool, u64) -> bool, more: impl FnOnce(&mut TrialWri
         })
         .unwrap();
     for n in 0..10_000 {
-        let (is_write, end) = (n % 2 == 1, Some((n + 1 + n % 2) * MS));
+        let (is_write, end) = (n % 2 == 1, Some(ms(n + 1 + n % 2)));
         let op = Op {
             step: Some(is_write.into()),
             node: Some((n % 3) as u16),
-            ..Op::new(n, 0, if is_write { "PUT /k?v=1" } else { "GET /k" }, n * MS)
+            ..Op::new(n, 0, if is_write { "PUT /k?v=1" } else { "GET /k" }, ms(n))
         };
         let mut done = Completion::new(
             Outcome::Ok,
             Some(200.into()),
             Timing {
-                sent: Some(n * MS),
+                sent: Some(ms(n)),
                 first_byte: end,
                 done: end,
                 gave_up: None,
@@ -60,8 +66,8 @@ fn trial(fails: impl Fn(u64, bool, u64) -> bool, more: impl FnOnce(&mut TrialWri
 fn every_request_counts_for_its_load_step_node_and_status() {
     let analysis = trial(|_, is_write, node| is_write && node == 2, |_| {});
     let window = Window {
-        from: 1_000 * MS,
-        to: 7_000 * MS,
+        from: ms(1_000),
+        to: ms(7_000),
     };
     let breakdown = analysis.summary(window).breakdown.unwrap();
     let groups = [&breakdown.loads, &breakdown.endpoints, &breakdown.nodes]
@@ -148,12 +154,12 @@ fn of_requests(requests: impl IntoIterator<Item = (u64, u64, bool)>, faults: &[F
     writer.contract(&contract).unwrap();
     for (n, (due, end, too_slow)) in (0..).zip(requests) {
         let timing = Timing {
-            sent: Some(due * MS),
-            done: Some(end * MS),
+            sent: Some(ms(due)),
+            done: Some(ms(end)),
             ..Timing::default()
         };
         let (op, mut done) = (
-            Op::new(n, 0, "GET /", due * MS),
+            Op::new(n, 0, "GET /", ms(due)),
             Completion::new(Outcome::Ok, Some(200.into()), timing),
         );
         if too_slow {
@@ -171,10 +177,10 @@ fn of_requests(requests: impl IntoIterator<Item = (u64, u64, bool)>, faults: &[F
 /// The requests and the successful responses per second of a load that ran for 2 s and was measured from `from` ms.
 fn rates(from: u64, requests: impl IntoIterator<Item = (u64, u64)>) -> [f64; 2] {
     let mut analysis = of_requests(requests.into_iter().map(|(due, end)| (due, end, false)), &[]);
-    analysis.set_load_end(2_000 * MS);
+    analysis.set_load_end(ms(2_000));
     let summary = analysis.summary(Window {
-        from: from * MS,
-        to: 2_000 * MS,
+        from: ms(from),
+        to: ms(2_000),
     });
     let window = summary.window("").unwrap();
     assert_eq!(
@@ -222,7 +228,7 @@ fn of_fixed_loads(loads: &[(u64, u64)]) -> Analysis {
         .unwrap();
     for (load, (spacing, service)) in (0..).zip(loads) {
         for n in 0..40 {
-            let (due, end) = (n * spacing * MS, (n * spacing.max(service) + service) * MS);
+            let (due, end) = (ms(n * spacing), ms(n * spacing.max(service) + service));
             let timing = Timing {
                 sent: Some(due),
                 done: Some(end),
@@ -232,7 +238,7 @@ fn of_fixed_loads(loads: &[(u64, u64)]) -> Analysis {
             done.iteration = Some(Iteration {
                 user: 0,
                 began: due,
-                took: end - due,
+                took: end.since(due),
                 ending: Ending::Completed,
             });
             let op = Op::new(u64::from(load) * 40 + n, load, "GET /", due);
@@ -241,7 +247,7 @@ fn of_fixed_loads(loads: &[(u64, u64)]) -> Analysis {
     }
     writer.finish().unwrap();
     let mut analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
-    analysis.set_load_end(60_000 * MS);
+    analysis.set_load_end(ms(60_000));
     analysis
 }
 
@@ -300,16 +306,16 @@ fn a_stream_that_a_fault_cuts_was_stalled_only_if_others_end_much_sooner() {
         };
         if let Some(took) = ordinary {
             let timing = Timing {
-                sent: Some(0),
-                done: Some(took * MS),
+                sent: Some(ms(0)),
+                done: Some(ms(took)),
                 ..Timing::default()
             };
-            record(0, 0, Completion::new(Outcome::Ok, Some(200.into()), timing));
+            record(0, ms(0), Completion::new(Outcome::Ok, Some(200.into()), timing));
         }
         let timing = Timing {
-            sent: Some(3_000 * MS),
-            first_byte: has_begun.then_some(3_001 * MS),
-            gave_up: Some(7_001 * MS),
+            sent: Some(ms(3_000)),
+            first_byte: has_begun.then_some(ms(3_001)),
+            gave_up: Some(ms(7_001)),
             done: None,
         };
         let mut cut = Completion::new(Outcome::Unknown, None, timing);
@@ -318,14 +324,14 @@ fn a_stream_that_a_fault_cuts_was_stalled_only_if_others_end_much_sooner() {
         if has_begun {
             cut.samples = vec![(events.into(), 1.into()), (first_event.into(), MS.into())];
         }
-        record(1, 3_000 * MS, cut);
+        record(1, ms(3_000), cut);
         writer.fault(&crash(7_000)).unwrap();
         writer.finish().unwrap();
 
         let analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
         let before = Window {
-            from: 0,
-            to: 7_000 * MS,
+            from: ms(0),
+            to: ms(7_000),
         };
         let stalled = analysis.stalled_waits(&Selection::default(), &[before]);
         assert_eq!(stalled.len(), usize::from(is_stalled), "{ordinary:?} {has_begun}");
@@ -336,14 +342,14 @@ fn a_stream_that_a_fault_cuts_was_stalled_only_if_others_end_much_sooner() {
 fn crash(at: u64) -> FaultRecord {
     let effect = |at| {
         Some(Effect {
-            at: at * MS,
+            at: ms(at),
             evidence: String::new(),
         })
     };
     FaultRecord {
         effective: effect(at),
         healed: effect(at + 500),
-        ..FaultRecord::planned("crash", "kill", "service", at * MS, 500 * MS)
+        ..FaultRecord::planned("crash", "kill", "service", ms(at), Duration::from_millis(500))
     }
 }
 
@@ -354,15 +360,15 @@ fn a_request_of_the_warm_up_that_a_fault_hit_counts_only_for_the_fault() {
     // The server hangs until it is killed at 3 s.
     for n in 0..120 {
         let timing = Timing {
-            sent: Some(n * 50 * MS),
-            gave_up: Some((n * 50).max(3_001) * MS),
+            sent: Some(ms(n * 50)),
+            gave_up: Some(ms((n * 50).max(3_001))),
             ..Timing::default()
         };
         let mut done = Completion::new(Outcome::Unknown, None, timing);
         done.cause = Some(Cause::Reset);
         writer
             .request(RequestRecord {
-                op: Op::new(n, 0, "GET /", n * 50 * MS),
+                op: Op::new(n, 0, "GET /", ms(n * 50)),
                 done,
             })
             .unwrap();
@@ -370,11 +376,11 @@ fn a_request_of_the_warm_up_that_a_fault_hit_counts_only_for_the_fault() {
     writer.fault(&crash(3_000)).unwrap();
     writer.finish().unwrap();
     let mut analysis = Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap();
-    analysis.set_measure_start(2_000 * MS);
-    analysis.set_load_end(6_000 * MS);
+    analysis.set_measure_start(ms(2_000));
+    analysis.set_load_end(ms(6_000));
     let summary = analysis.summary(Window {
-        from: 2_000 * MS,
-        to: 6_000 * MS,
+        from: ms(2_000),
+        to: ms(6_000),
     });
     assert_eq!(summary.windows[0].counts.offered, 80);
     assert!(summary.window("during").unwrap().counts.offered >= 60);
@@ -399,14 +405,14 @@ fn a_response_that_is_too_slow_for_its_check_is_an_error_with_a_latency() {
 fn a_gap_at_the_start_or_the_end_of_the_load_is_not_overlooked() {
     let gap = |from: u64, recovered: Option<u64>, outage: std::ops::Range<u64>| {
         let effect = |at| Effect {
-            at: at * MS,
+            at: ms(at),
             evidence: String::new(),
         };
         let fault = FaultRecord {
             effective: Some(effect(from)),
             healed: Some(effect(from + 500)),
             recovered: recovered.map(effect),
-            ..FaultRecord::planned("crash", "kill", "service", from * MS, 500 * MS)
+            ..FaultRecord::planned("crash", "kill", "service", ms(from), Duration::from_millis(500))
         };
         let requests = (0..3_000)
             .step_by(10)
@@ -424,7 +430,7 @@ fn a_gap_at_the_start_or_the_end_of_the_load_is_not_overlooked() {
 #[test]
 fn the_longest_wait_of_a_fault_is_that_of_a_request_that_was_open_during_it() {
     let longest_wait = |slow_due: u64, wait: u64| {
-        let fault = FaultRecord::planned("crash", "kill", "service", 1_000 * MS, 500 * MS);
+        let fault = FaultRecord::planned("crash", "kill", "service", ms(1_000), Duration::from_millis(500));
         let requests = (0..3_000)
             .step_by(10)
             .map(|due| (due, due + if due == slow_due { wait } else { 1 }, false));
@@ -444,7 +450,7 @@ fn a_load_with_very_many_urls_has_a_bounded_number_of_endpoints() {
         |writer| {
             for n in 0..1_000 {
                 let (op, done) = (
-                    Op::new(n, 0, format!("GET /{n}"), 0),
+                    Op::new(n, 0, format!("GET /{n}"), ms(0)),
                     Completion::new(Outcome::Ok, Some(200.into()), Timing::default()),
                 );
                 writer.request(RequestRecord { op, done }).unwrap();
@@ -466,10 +472,16 @@ fn failovers(
     fails: impl Fn(u64, bool, u64) -> bool,
 ) -> Vec<[Option<u64>; 2]> {
     let analysis = trial(fails, |writer| {
-        let mut fault = FaultRecord::planned("isolate", "partition", "leader", 2_000 * MS, 5_000 * MS);
+        let mut fault = FaultRecord::planned(
+            "isolate",
+            "partition",
+            "leader",
+            ms(2_000),
+            Duration::from_millis(5_000),
+        );
         [fault.effective, fault.healed] = [2_000, 7_000].map(|at| {
             Some(Effect {
-                at: at * MS,
+                at: ms(at),
                 evidence: String::new(),
             })
         });
@@ -482,7 +494,7 @@ fn failovers(
             let holders = holders.chars().map(String::from).collect();
             writer
                 .roles(&RoleObservation {
-                    at: at * MS,
+                    at: ms(*at),
                     role: "leader".into(),
                     holders,
                     ..RoleObservation::default()
@@ -541,7 +553,7 @@ fn cpu_use_leaves_out_the_start_and_survives_a_restart() {
                 writer
                     .usage(&UsageSample {
                         limits: tally_history::ContainerLimits::default(),
-                        at: at * MS,
+                        at: ms(at),
                         program: "a".into(),
                         rss,
                         cpu: cpu * MS,

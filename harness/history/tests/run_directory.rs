@@ -10,8 +10,8 @@ use std::path::Path;
 
 use tally_history::{
     Completion, Document, Environment, HistoryError, Line, Op, Outcome, ReadBack, RequestRecord, RunReader,
-    RunStart, RunStatus, RunWriter, Tail, Timing, TrialReader, describe_changes, read_history, read_lines,
-    verify_seal,
+    RunStart, RunStatus, RunWriter, Tail, Timing, TrialReader, TrialTime, describe_changes, read_history,
+    read_lines, verify_seal,
 };
 
 const MILLI: u64 = 1_000_000;
@@ -39,14 +39,14 @@ fn start(root: &Path, name: &str) -> Result<RunWriter, HistoryError> {
 fn request(n: u64) -> RequestRecord {
     let intended = n * MILLI;
     let timing = Timing {
-        sent: Some(intended + 10_000),
+        sent: Some(TrialTime(intended + 10_000)),
         // Every tenth takes the general path of the writer and the parser.
-        first_byte: (!n.is_multiple_of(10)).then_some(intended + 500_000),
-        done: Some(intended + 5 * MILLI),
+        first_byte: (!n.is_multiple_of(10)).then_some(TrialTime(intended + 500_000)),
+        done: Some(TrialTime(intended + 5 * MILLI)),
         gave_up: None,
     };
     RequestRecord {
-        op: Op::new(n, 0, "GET /", intended),
+        op: Op::new(n, 0, "GET /", TrialTime(intended)),
         done: Completion::new(Outcome::Ok, Some(200.into()), timing),
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tally_config::{Experiment, Plan, Service, has_placeholder};
 use tally_core::{DiskFault, Moment, Primitive};
-use tally_history::{Contract, FaultRecord};
+use tally_history::{Contract, FaultRecord, TrialTime};
 
 use crate::requests::contracts;
 
@@ -25,10 +25,10 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
         loads: contracts(experiment, service),
         nodes: service.routed_nodes(),
         servers: service.targets().iter().map(|node| node.name.clone()).collect(),
-        measure_end: Some(plan.measure_end()),
+        measure_end: Some(TrialTime(plan.measure_end())),
         planned_faults: plan.faults.len(),
         startup_fault: startup_fault(experiment).map(str::to_owned),
-        outage_limit: can_blame_service_for_outage.then(|| tally_base::nanos(plan.default_deadline())),
+        outage_limit: can_blame_service_for_outage.then(|| plan.default_deadline()),
         has_named_statuses: service.is_grpc() || uses_commands,
         ..Contract::default()
     }

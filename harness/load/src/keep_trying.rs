@@ -1,9 +1,10 @@
 //! Runs the [overtime](crate::overtime). An outage that is no longer open is *decided*, and its load stops.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use tally_core::{Context, Silent};
-use tally_history::{FaultRecord, LONGEST_PROOF_TIME};
+use tally_history::{FaultRecord, LONGEST_PROOF_TIME, TrialTime};
 use tally_trial::TrialError;
 
 use crate::lane::Requests;
@@ -14,20 +15,20 @@ use crate::sender::Sender;
 const REVIEW_INTERVAL: u64 = 100_000_000;
 
 /// Continues each load whose outage is still open, until none is or the time is up. `open_loads` returns the indices of
-/// those loads, given the nanoseconds since the recovery deadline.
+/// those loads, given the time since the recovery deadline.
 pub(crate) fn run(
     sender: &Sender<'_>,
     unused: &Unused,
     faults: &[FaultRecord],
-    deadline: Option<u64>,
-    open_loads: &(dyn Fn(u64) -> Vec<u16> + Sync),
+    deadline: Option<Duration>,
+    open_loads: &(dyn Fn(Duration) -> Vec<u16> + Sync),
     cx: &dyn Context,
 ) -> Result<(), TrialError> {
     let plan = sender.plan;
     let began = cx.now();
-    let overdue_at = overdue_from(plan, faults, deadline, began);
-    let until = overdue_at.saturating_add(LONGEST_PROOF_TIME);
-    let open_loads_now = || open_loads(cx.now().saturating_sub(overdue_at));
+    let overdue_at = overdue_from(plan, faults, deadline, TrialTime(began));
+    let until = (overdue_at + LONGEST_PROOF_TIME).0;
+    let open_loads_now = || open_loads(TrialTime(cx.now()).since(overdue_at));
 
     // A request that hangs is recorded only when it times out, and may then reopen an outage that seemed to be over.
     loop {

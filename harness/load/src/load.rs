@@ -190,7 +190,7 @@ impl ServiceLoad<'_> {
         if is_acknowledged_write && let Some(node) = completed.record.op.node {
             self.client
                 .nodes
-                .acknowledge(node, completed.record.done.timing.done.unwrap_or_default());
+                .acknowledge(node, completed.record.done.timing.done.unwrap_or_default().0);
         }
     }
 
@@ -405,7 +405,7 @@ impl Load for ServiceLoad<'_> {
 
     fn keep_trying(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
         let trial = self.trial;
-        // The loads whose outage is still undecided, `overdue` nanoseconds after the recovery deadline.
+        // The loads whose outage is still undecided, `overdue` after the recovery deadline.
         let open_loads = |overdue| {
             let timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
             let mut loads = timeline.undecided_loads(faults, overdue);
@@ -413,7 +413,7 @@ impl Load for ServiceLoad<'_> {
             loads.retain(|load| !self.client.loads.load(*load).has_login() || self.logins.count(*load) > 0);
             loads
         };
-        if self.must_stop() || open_loads(0).is_empty() {
+        if self.must_stop() || open_loads(Duration::ZERO).is_empty() {
             return Ok(());
         }
         trial.step("the service has not visibly recovered, so the load goes on");

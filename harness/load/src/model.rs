@@ -19,7 +19,9 @@ use tally_base::nanos;
 use tally_clients::{Exchange, Failure, SendError, Sent};
 use tally_config::{Experiment, ModelSpec, Plan, RequestSpec, Service, has_placeholder};
 use tally_consistency::{Call, Ended, Generator, Moment, Offered, Reply, Timeline, Workload, variables};
-use tally_history::{Cause, ModelInput, ModelOutput, Op, Outcome, RequestRecord, Status, Transcript};
+use tally_history::{
+    Cause, ModelInput, ModelOutput, Op, Outcome, RequestRecord, Status, Transcript, TrialTime,
+};
 use tally_request::{Cell, CellType, Scope, Values};
 use tally_trial::TrialError;
 use tally_workloads::Stream;
@@ -338,7 +340,7 @@ impl<'a> ModelLoad<'a> {
             n.into(),
             self.load,
             loads.line(self.position(call, n)),
-            sent.intended_ns,
+            TrialTime(sent.intended_ns),
         );
         let mut record = RequestRecord { op, done };
         let RequestRecord { op, done } = &mut record;
@@ -407,13 +409,13 @@ impl<'a> ModelLoad<'a> {
                 && self.service.has_driver()
                 && (sent.indeterminate || sent.failure == Some(Failure::Timeout));
             op.input = Some(Box::new(json!(ModelInput {
-                until: timed_out.map(|_| sent.last_byte_ns),
+                until: timed_out.map(|_| TrialTime(sent.last_byte_ns)),
                 is_open,
                 f: function_name.to_owned(),
                 key: call.steps.is_empty().then_some(call.key),
                 value: self.spec.model.argument(call),
                 client: client.map(u64::from),
-                since: call.began_at,
+                since: call.began_at.map(TrialTime),
                 is_final: false,
             })));
             done.output = reply.as_ref().map(|reply| Box::new(json!(output(call, reply))));

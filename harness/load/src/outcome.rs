@@ -15,7 +15,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_history::{
-    Cause, Completion, OWN_LIMIT, Op, Outcome, REDIRECTED, RequestRecord, Timing, Transcript,
+    Cause, Completion, OWN_LIMIT, Op, Outcome, REDIRECTED, RequestRecord, Timing, Transcript, TrialTime,
 };
 use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values};
 
@@ -90,7 +90,12 @@ pub fn complete(loads: &BoundLoads, position: RequestPosition, exchange: &Exchan
     }
     let op = Op {
         node: sent.node,
-        ..Op::new(sent.n, position.load, loads.line(position), sent.intended_ns)
+        ..Op::new(
+            sent.n,
+            position.load,
+            loads.line(position),
+            TrialTime(sent.intended_ns),
+        )
     };
     RequestRecord { op, done }
 }
@@ -176,10 +181,12 @@ fn without_response(sent: &Sent) -> Completion {
         Some(SendError::Unknown) | None => Outcome::Unknown,
     };
     let timing = Timing {
-        sent: sent.sent_ns,
-        gave_up: sent.sent_ns.map(|_| sent.last_byte_ns),
+        sent: sent.sent_ns.map(TrialTime),
+        gave_up: sent.sent_ns.map(|_| TrialTime(sent.last_byte_ns)),
         // Zero means that no byte arrived.
-        first_byte: Some(sent.first_byte_ns).filter(|at| (1..=sent.last_byte_ns).contains(at)),
+        first_byte: Some(sent.first_byte_ns)
+            .filter(|at| (1..=sent.last_byte_ns).contains(at))
+            .map(TrialTime),
         ..Timing::default()
     };
     let (cause, reason) = failure_cause(sent);
@@ -292,9 +299,9 @@ fn unchecked_completion(
     status: Status,
 ) -> Completion {
     let timing = Timing {
-        sent: sent.sent_ns,
-        first_byte: Some(sent.first_byte_ns),
-        done: Some(sent.last_byte_ns),
+        sent: sent.sent_ns.map(TrialTime),
+        first_byte: Some(TrialTime(sent.first_byte_ns)),
+        done: Some(TrialTime(sent.last_byte_ns)),
         gave_up: None,
     };
     let mut done = Completion::new(Outcome::Ok, Some(status), timing);

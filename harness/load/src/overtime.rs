@@ -4,22 +4,30 @@
 //! rate is no higher than the load's, so it cannot cause the errors that it looks for.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
-use tally_base::nanos;
 use tally_config::{Arrival, MAX_OVERTIME_PACE, Plan};
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 use tally_workloads::{Pattern, next_active};
 
 use crate::requests::RequestPosition;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The time from which a recovery is overdue: `deadline` nanoseconds (or the plan's default) after the last fault ended,
+/// The time from which a recovery is overdue: `deadline` (or the plan's default) after the last fault ended,
 /// but not before the overtime `began`.
-pub(crate) fn overdue_from(plan: &Plan, faults: &[FaultRecord], deadline: Option<u64>, began: u64) -> u64 {
-    let last_fault_end = faults.iter().filter_map(FaultRecord::end).max().unwrap_or(0);
-    let recover_by =
-        last_fault_end.saturating_add(deadline.unwrap_or_else(|| nanos(plan.default_deadline())));
+pub(crate) fn overdue_from(
+    plan: &Plan,
+    faults: &[FaultRecord],
+    deadline: Option<Duration>,
+    began: TrialTime,
+) -> TrialTime {
+    let last_fault_end = faults
+        .iter()
+        .filter_map(FaultRecord::end)
+        .max()
+        .unwrap_or(TrialTime::START);
+    let recover_by = last_fault_end + deadline.unwrap_or_else(|| plan.default_deadline());
     recover_by.max(began)
 }
 

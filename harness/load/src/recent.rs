@@ -32,7 +32,7 @@ impl Recent {
         let hash = self.succeeded.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         if hash.leading_zeros() >= self.halvings {
             self.latencies
-                .extend(done.timing.done.map(|end| end.saturating_sub(op.intended)));
+                .extend(done.timing.done.map(|end| end.nanos_since(op.intended)));
         }
         self.succeeded += 1;
         if self.latencies.len() == MAX_LATENCIES {
@@ -84,7 +84,7 @@ impl Recent {
 
 #[cfg(test)]
 mod tests {
-    use tally_history::{Completion, Op, Timing};
+    use tally_history::{Completion, Op, Timing, TrialTime};
 
     use super::*;
 
@@ -93,8 +93,8 @@ mod tests {
         let mut recent = Recent::default();
         for n in 0..101_000 {
             let timing = Timing {
-                sent: Some(0),
-                done: Some(if n % 8 == 3 { 9_000_000 } else { 1_000_000 }),
+                sent: Some(TrialTime::START),
+                done: Some(TrialTime(if n % 8 == 3 { 9_000_000 } else { 1_000_000 })),
                 ..Timing::default()
             };
             let done = Completion::new(
@@ -103,7 +103,7 @@ mod tests {
                 timing,
             );
             recent.observe(&RequestRecord {
-                op: Op::new(n, 0, "", 0),
+                op: Op::new(n, 0, "", TrialTime::START),
                 done,
             });
         }

@@ -98,7 +98,7 @@ impl Table {
             self.unrouted.remove(&position.load);
             let write = AckedWrite {
                 position,
-                acked_at: done.timing.done.unwrap_or_default(),
+                acked_at: done.timing.done.unwrap_or_default().0,
                 last_seen_at: 0,
                 first_missed_at: None,
                 lacking_node: None,
@@ -145,7 +145,7 @@ impl Recorder {
             if done.outcome == Outcome::Ok {
                 series
                     .latency
-                    .extend(done.timing.done.map(|end| end.saturating_sub(record.op.intended)));
+                    .extend(done.timing.done.map(|end| end.nanos_since(record.op.intended)));
             }
             if let Some(cause) = done.cause.filter(|cause| *cause != Cause::Stopped) {
                 *counts.failures.entry(cause).or_default() += 1;

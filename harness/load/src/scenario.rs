@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tally_clients::{Exchange, Hop, Response};
 use tally_config::Think;
-use tally_history::{Completion, Ending, Op, RequestRecord};
+use tally_history::{Completion, Ending, Op, RequestRecord, TrialTime};
 
 use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Start, Turn};
@@ -208,7 +208,7 @@ impl Behavior for ScenarioUsers<'_> {
             node: sent.node,
             // The history does not count the setup steps, which come before the login.
             step: Some((step - steps.scenario.spec.login.start) as u16),
-            ..Op::new(sent.n, turn.position.load, line, sent.intended_ns)
+            ..Op::new(sent.n, turn.position.load, line, TrialTime(sent.intended_ns))
         };
         let completed = Completed {
             position: turn.position,

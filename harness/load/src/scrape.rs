@@ -9,7 +9,7 @@ use tally_base::nanos;
 use tally_clients::Endpoint;
 use tally_config::{Scrape, Selector};
 use tally_core::Context as _;
-use tally_history::SCRAPES;
+use tally_history::{SCRAPES, TrialTime};
 use tally_request::Scope;
 use tally_supervisor::poll_until;
 use tally_trial::{Trial, TrialError};
@@ -142,8 +142,8 @@ impl<'a> Scraper<'a> {
                 values.insert(name.clone(), value.filter(|value: &f64| value.is_finite()));
             }
             let line = tally_history::Scrape {
-                sent,
-                at,
+                sent: TrialTime(sent),
+                at: TrialTime(at),
                 values,
                 error: scraped.err(),
             };

@@ -8,18 +8,19 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use tally_core::{Capability, FaultSpec};
-use tally_history::{Cause, FaultRecord, Meaning, Outcome, RequestRecord, Shutdown, Status};
+use tally_history::{Cause, FaultRecord, Meaning, Outcome, RequestRecord, Shutdown, Status, TrialTime};
 
-/// A node that exits within this many nanoseconds of the last response may only have been waiting for it.
-const EXIT_MARGIN_NS: u64 = 1_000_000_000;
+/// A node that exits within this time of the last response may only have been waiting for it.
+const EXIT_MARGIN: Duration = Duration::from_secs(1);
 
-/// One request, with its times in nanoseconds since the start of the trial.
+/// One request.
 #[derive(Debug)]
 struct Flight {
-    sent: u64,
-    end: u64,
+    sent: TrialTime,
+    end: TrialTime,
     /// The index of the target node that it was sent to, if known.
     node: Option<u16>,
     /// The connection was refused, so the service never had the request.
@@ -34,14 +35,14 @@ impl Flight {
     fn encode(&self) -> [[u8; 8]; 3] {
         let node = self.node.map_or(0, |node| u64::from(node) + 1);
         let node_and_flags = node << 2 | u64::from(self.is_refused) << 1 | u64::from(self.is_dropped);
-        [self.sent, self.end, node_and_flags].map(u64::to_le_bytes)
+        [self.sent.0, self.end.0, node_and_flags].map(u64::to_le_bytes)
     }
 
     fn decode(words: [[u8; 8]; 3]) -> Self {
         let [sent, end, node_and_flags] = words.map(u64::from_le_bytes);
         Self {
-            sent,
-            end,
+            sent: TrialTime(sent),
+            end: TrialTime(end),
             node: (node_and_flags >> 2).checked_sub(1).map(|node| node as u16),
             is_refused: node_and_flags & 2 != 0,
             is_dropped: node_and_flags & 1 != 0,
@@ -63,7 +64,7 @@ impl Flight {
 #[derive(Debug)]
 pub(crate) struct Flights {
     /// When the first `stop` is due. Requests that end earlier are not kept.
-    first_stop_ns: u64,
+    first_stop: TrialTime,
     /// The first I/O error replaces the writer, and [`Self::count`] reports it.
     file: Mutex<io::Result<BufWriter<File>>>,
 }
@@ -74,12 +75,15 @@ impl Flights {
         let stops = faults
             .iter()
             .filter(|fault| fault.kind.info().needs == Capability::Shutdown);
-        Some(Self::since(stops.map(|fault| fault.start).min()?, directory))
+        Some(Self::since(
+            stops.map(|fault| TrialTime(fault.start)).min()?,
+            directory,
+        ))
     }
 
-    fn since(first_stop_ns: u64, directory: &Path) -> Self {
+    fn since(first_stop: TrialTime, directory: &Path) -> Self {
         Self {
-            first_stop_ns,
+            first_stop,
             file: Mutex::new(tempfile::tempfile_in(directory).map(BufWriter::new)),
         }
     }
@@ -89,7 +93,7 @@ impl Flights {
             .timing
             .done
             .or(done.timing.gave_up)
-            .filter(|end| *end >= self.first_stop_ns)
+            .filter(|end| *end >= self.first_stop)
         else {
             return;
         };
@@ -147,7 +151,7 @@ impl Flights {
             .iter_mut()
             .flat_map(|fault| &mut fault.aftermath.shutdowns)
             .collect();
-        let mut last_request_end = 0;
+        let mut last_request_end = TrialTime::START;
         let mut was_last_request_served = false;
         let read_result = self.for_each(|flight| {
             if let Some(shutdown) = shutdowns
@@ -176,7 +180,7 @@ impl Flights {
             // exited much later.
             if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| {
                 shutdown.signalled > last_request_end
-                    || (was_last_request_served && shutdown.exited > last_request_end + EXIT_MARGIN_NS)
+                    || (was_last_request_served && shutdown.exited > last_request_end + EXIT_MARGIN)
             }) {
                 fault.problem.get_or_insert(format!(
                     "the load had ended before `{}` was stopped; lengthen `measure`",
@@ -195,7 +199,7 @@ mod tests {
 
     /// Counts a shutdown of `node` that takes 100 ns, beside requests to the nodes `a` and `b`.
     fn counted(node: &str, signalled: u64) -> (u64, u64, bool) {
-        let flights = Flights::since(0, &std::env::temp_dir());
+        let flights = Flights::since(TrialTime::START, &std::env::temp_dir());
         for (node, sent, end, outcome, cause, status) in [
             (0, 10, 90, Outcome::Unknown, Some(Cause::Reset), 0),
             (0, 90, 150, Outcome::Ok, None, 200),
@@ -205,6 +209,7 @@ mod tests {
             (1, 150, 160, Outcome::Unknown, Some(Cause::Status), 502),
             (1, 210, 220, Outcome::Unknown, Some(Cause::Status), 502),
         ] {
+            let (sent, end) = (TrialTime(sent), TrialTime(end));
             let timing = Timing {
                 sent: Some(sent),
                 done: Some(end),
@@ -221,11 +226,17 @@ mod tests {
                 },
             });
         }
-        let mut faults = [FaultRecord::planned("deploy", "stop", node, 0, 0)];
+        let mut faults = [FaultRecord::planned(
+            "deploy",
+            "stop",
+            node,
+            TrialTime::START,
+            Duration::ZERO,
+        )];
         faults[0].aftermath.shutdowns.push(Shutdown {
             node: node.into(),
-            signalled,
-            exited: signalled + 100,
+            signalled: TrialTime(signalled),
+            exited: TrialTime(signalled + 100),
             ..Shutdown::default()
         });
         flights.count(&mut faults, &["a", "b"]);
@@ -241,9 +252,15 @@ mod tests {
 
     #[test]
     fn requests_that_could_not_be_kept_leave_the_fault_unconfirmed() {
-        let mut faults = [FaultRecord::planned("deploy", "stop", "a", 0, 0)];
+        let mut faults = [FaultRecord::planned(
+            "deploy",
+            "stop",
+            "a",
+            TrialTime::START,
+            Duration::ZERO,
+        )];
         faults[0].aftermath.shutdowns.push(Shutdown::default());
-        Flights::since(0, Path::new("/dev/null")).count(&mut faults, &[]);
+        Flights::since(TrialTime::START, Path::new("/dev/null")).count(&mut faults, &[]);
         assert!(
             faults[0]
                 .problem
@@ -262,17 +279,23 @@ mod tests {
     fn nor_does_one_in_which_the_node_served_until_the_load_ended() {
         for is_dropped in [false, true] {
             let flight = Flight {
-                sent: 5,
-                end: 6,
+                sent: TrialTime(5),
+                end: TrialTime(6),
                 node: None,
                 is_refused: false,
                 is_dropped,
             };
-            let flights = Flights::since(0, &std::env::temp_dir());
+            let flights = Flights::since(TrialTime::START, &std::env::temp_dir());
             flights.push(&flight);
-            let mut faults = [FaultRecord::planned("deploy", "stop", "a", 0, 0)];
+            let mut faults = [FaultRecord::planned(
+                "deploy",
+                "stop",
+                "a",
+                TrialTime::START,
+                Duration::ZERO,
+            )];
             faults[0].aftermath.shutdowns.push(Shutdown {
-                exited: 2 * EXIT_MARGIN_NS,
+                exited: TrialTime::START + 2 * EXIT_MARGIN,
                 ..Shutdown::default()
             });
             flights.count(&mut faults, &[]);

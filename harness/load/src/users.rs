@@ -22,7 +22,7 @@ use std::time::Duration;
 use tally_base::nanos;
 use tally_clients::{Control, LoadError, Loop, Options, Report, Response, Script, Sent, Source as _};
 use tally_config::{Arrival, Connect, Generated, MAX_USERS, Think};
-use tally_history::{Ending, Iteration};
+use tally_history::{Ending, Iteration, TrialTime};
 use tally_request::Random;
 use tally_workloads::Stream;
 
@@ -441,8 +441,8 @@ impl<'a> Users<'a> {
         };
         self.bound.records_iterations.then_some(Iteration {
             user: turn.global_user,
-            began,
-            took: ended.saturating_sub(began),
+            began: TrialTime(began),
+            took: Duration::from_nanos(ended.saturating_sub(began)),
             ending,
         })
     }

@@ -19,7 +19,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use tally_core::Unready;
 use tally_core::{DiskFault, Fault, FaultError, HoldKind, Injection, Moment, PowerLoss, ProcessFault, Stop};
-use tally_history::{Aftermath, Effect};
+use tally_history::{Aftermath, Effect, TrialTime};
 
 use crate::message::{DiskHits, Instruction};
 use crate::outage::Outage;
@@ -133,7 +133,7 @@ pub struct ProgramFault<'a> {
     /// The victims of a rolling restart whose turn has not come.
     waiting: Vec<Victim>,
     /// When the current victims were last instructed, in nanoseconds since the start of the trial.
-    instructed_at: u64,
+    instructed_at: TrialTime,
     /// Evidence of what happened between the effect and the recovery.
     interim_evidence: Vec<String>,
     aftermath: Aftermath,
@@ -163,7 +163,7 @@ impl<'a> ProgramFault<'a> {
             ready_timeout: DEFAULT_READY_TIMEOUT,
             victims: Vec::new(),
             waiting: Vec::new(),
-            instructed_at: 0,
+            instructed_at: TrialTime::START,
             interim_evidence: Vec::new(),
             aftermath: Aftermath::default(),
             is_active: false,
@@ -305,7 +305,7 @@ impl<'a> ProgramFault<'a> {
         let (from, length) = match kind {
             HoldKind::Pause => (self.injection.trial_time(), duration),
             // By the plan, so that a fault can directly follow one that began a moment late.
-            HoldKind::Memory | HoldKind::Disk => (Duration::from_nanos(planned), duration),
+            HoldKind::Memory | HoldKind::Disk => (planned.since(TrialTime::START), duration),
             _ => (Duration::ZERO, Duration::MAX),
         };
         let mut holds = self.programs.holds();
@@ -317,7 +317,7 @@ impl<'a> ProgramFault<'a> {
 
         let millis = duration.as_millis() as u64;
         self.is_active = true;
-        self.instructed_at = self.injection.cx.now();
+        self.instructed_at = self.injection.now();
         for (victim, held_for) in self.victims.iter().zip(times_held) {
             let instruction = match self.action.clone() {
                 Action::Kill => Instruction::Kill(millis),
@@ -533,7 +533,7 @@ impl Fault for ProgramFault<'_> {
                 // A limit that was not reached has expired by itself.
                 self.is_active = evidence.is_ok();
                 let evidence = evidence?.join("; ");
-                let at = self.injection.cx.now();
+                let at = self.injection.now();
                 return Ok(Effect { at, evidence });
             }
         };
@@ -589,7 +589,7 @@ impl Fault for ProgramFault<'_> {
             return Err(FaultError::woken(&victim.label));
         }
 
-        let at = self.injection.cx.now();
+        let at = self.injection.now();
         self.note_restarts();
         let mut evidence = std::mem::take(&mut self.interim_evidence);
         let recoveries = self.victims.iter().map(|victim| {

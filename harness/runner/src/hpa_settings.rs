@@ -11,6 +11,8 @@ mod record;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use serde::Serialize;
 use serde_json::Value;
 use tally_base::Instant;
@@ -108,7 +110,7 @@ pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Resu
         let simulate = |period| PodCounts::simulate(&hpa, &record, period).map_err(with_name);
         rows.push(simulate(None)?.row(name, &record, &recorded_hpa));
         if let Some(seconds) = alternatives.sync_period {
-            rows.push(simulate(Some(seconds * 1_000_000_000))?.row(
+            rows.push(simulate(Some(Duration::from_secs(seconds)))?.row(
                 &format!("{name}, every {seconds} s"),
                 &record,
                 &recorded_hpa,
@@ -129,7 +131,7 @@ pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Resu
         version: record.version.clone(),
         looks: record.syncs.len(),
         alike: reproduced_decisions,
-        start: record.pod_start_time as f64 / 1e9,
+        start: record.pod_start_time.as_nanos() as f64 / 1e9,
         rows,
     })
 }
@@ -137,7 +139,7 @@ pub fn try_settings(lines: &[WorkloadLine], alternatives: &Alternatives) -> Resu
 /// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
 fn count_reproduced_decisions(recorded_hpa: &AverageObject, record: &Record) -> usize {
     let to_reconcile = |sync: &RecordedSync| Reconcile {
-        at: Instant::from_nanos(sync.at),
+        at: Instant::from_nanos(sync.at.0),
         scale: scale(sync.pods.wanted, sync.pods.serving),
         metrics: metrics(recorded_hpa, sync, sync.pods),
         live: Some(Live {

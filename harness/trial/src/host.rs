@@ -127,7 +127,7 @@ impl Reading {
             .sum();
         let others = processes.saturating_sub(used_by_trial);
         // `capacity` is summed over the CPUs, so this is the elapsed time.
-        let length = capacity / u64::from(self.machine.cpus);
+        let length = Duration::from_nanos(capacity / u64::from(self.machine.cpus));
         load.cpus = self.machine.cpus;
         load.length += length;
         load.other_cpu += others;
@@ -159,7 +159,7 @@ pub(crate) fn observe(service_is_descendant: bool, until: &Receiver<()>) -> Opti
         let now = Reading::take(&allowed_cpus, service_is_descendant)?;
         now.add_interval_to(&mut load, &earlier);
         if is_last {
-            return (load.length > 0).then_some(load);
+            return (!load.length.is_zero()).then_some(load);
         }
         earlier = now;
     }
@@ -195,11 +195,11 @@ impl Wait {
         let mut load = HostLoad::default();
         last.add_interval_to(&mut load, &self.first);
 
-        let was_disturbed = load.disturbed_time() >= SAMPLE_INTERVAL.as_nanos() as u64;
+        let was_disturbed = load.disturbed_time() >= SAMPLE_INTERVAL;
         was_disturbed
             && last.run_delays().iter().any(|(thread, delay)| {
                 let earlier = self.run_delays.get(thread).copied().unwrap_or(0);
-                delay.saturating_sub(earlier) > load.length / 2
+                Duration::from_nanos(delay.saturating_sub(earlier)) > load.length / 2
             })
     }
 }
@@ -251,7 +251,12 @@ mod tests {
             };
             let mut load = HostLoad::default();
             now.add_interval_to(&mut load, &earlier);
-            let ticks = [load.other_cpu, load.contended, load.throttled].map(|nanos| nanos / TICK_NANOS);
+            let ticks = [
+                load.other_cpu,
+                tally_base::nanos(load.contended),
+                tally_base::nanos(load.throttled),
+            ]
+            .map(|nanos| nanos / TICK_NANOS);
             assert_eq!(ticks, [others, contended, throttled], "{own} of our own");
         }
     }
@@ -266,7 +271,7 @@ mod tests {
         std::thread::sleep(SAMPLE_INTERVAL * 4);
         drop(running);
 
-        let observed = Duration::from_nanos(observer.join().unwrap().unwrap().length);
+        let observed = observer.join().unwrap().unwrap().length;
         // The kernel's accounting is not exact, but intervals that overlap add up to more than twice the time.
         assert!(
             observed < begun.elapsed() * 2,

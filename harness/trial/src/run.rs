@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use tally_agents::{AgentGroup, AgentHosts, Agents, Assignment, LaneReport};
 use tally_core::Context as _;
-use tally_history::{DEAD_NODES, FaultRecord, LOST_AGENTS, Sample, TrialWriter};
+use tally_history::{DEAD_NODES, FaultRecord, LOST_AGENTS, Sample, TrialTime, TrialWriter};
 
 use crate::error::TrialError;
 use crate::figures::Figures;
@@ -441,7 +441,7 @@ impl Running<'_> {
             let harness_bytes = tally_supervisor::own_resident_bytes();
             harness_peak = harness_peak.max(harness_bytes);
             let sample = Sample {
-                at: self.trial.now(),
+                at: TrialTime(self.trial.now()),
                 // The deployment fills in the first two entries, which are for its own processes.
                 rss: [0, 0, harness_bytes],
                 ..Sample::default()

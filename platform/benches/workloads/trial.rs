@@ -106,7 +106,7 @@ fn judge(result: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
 fn values(trial: &TrialReport, seconds: &Seconds, answered: f64) -> BTreeMap<Metric, f64> {
     let mut values = BTreeMap::new();
     if let Some(window) = trial.summary.window("always") {
-        let length = window.length as f64 / 1e9;
+        let length = window.length.as_nanos() as f64 / 1e9;
         values.insert(Metric::Throughput, window.counts.answered as f64 / length);
         values.insert(Metric::P50, window.latency.p50 as f64 / 1e6);
         values.insert(Metric::P99, window.latency.p99 as f64 / 1e6);

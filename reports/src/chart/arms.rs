@@ -2,7 +2,7 @@
 //!
 //! Each line is a median over the trials of its arm.
 
-use tally_history::Second;
+use tally_history::{Second, TrialTime};
 
 use super::latency::supports_p99;
 use super::{Axis, Chart, Error, LegendEntry, Line, Point, Style, Timeline, values};
@@ -51,13 +51,13 @@ pub fn median_per_second(trials: &[ComparedTrial<'_>], value_of: fn(&Second) -> 
 pub fn median_over_time(
     trials: &[ComparedTrial<'_>],
     end: f64,
-    value_of: &dyn Fn(&TrialReport, u64) -> Option<f64>,
+    value_of: &dyn Fn(&TrialReport, TrialTime) -> Option<f64>,
 ) -> Vec<Point> {
     let point = |step: usize| {
         let at = end * step as f64 / SAMPLE_POINTS as f64;
         let values = trials
             .iter()
-            .filter_map(|entry| value_of(entry.trial, (at * 1e9) as u64));
+            .filter_map(|entry| value_of(entry.trial, TrialTime((at * 1e9) as u64)));
         (at, median(&values.collect::<Vec<_>>()))
     };
     (0..=SAMPLE_POINTS).map(point).collect()

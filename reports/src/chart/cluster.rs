@@ -1,8 +1,9 @@
 //! A cluster over time: a track for each node with its roles, faults and violations, for each link that a fault hit, and for the failovers.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use tally_history::{ClusterSummary, FaultRecord, RolePeriod, Step};
+use tally_history::{ClusterSummary, FaultRecord, RolePeriod, Step, TrialTime};
 
 use super::readout::Period;
 use super::{Axis, Band, Chart, Error, LegendEntry, MAX_DATA_ROWS, Row, Rows, Style, Timeline};
@@ -70,7 +71,10 @@ impl Tracks {
     fn add_period(&mut self, track: &str, period: &RolePeriod, style: Style, meaning: &str) {
         self.add_bar(
             track,
-            (seconds(period.seen.at), period.until.map_or(self.end, seconds)),
+            (
+                period.seen.at.as_secs_f64(),
+                period.until.map_or(self.end, TrialTime::as_secs_f64),
+            ),
             style,
             meaning,
         );
@@ -85,7 +89,7 @@ impl Tracks {
     }
 
     /// Marks a period in the track of `node`, or in a track for all violations.
-    fn mark_violation(&mut self, node: Option<&str>, period: [u64; 2], meaning: &str) {
+    fn mark_violation(&mut self, node: Option<&str>, period: [TrialTime; 2], meaning: &str) {
         let find = |name: &str| self.rows.iter().position(|row| row.name == name);
         let track = node
             .and_then(find)
@@ -94,7 +98,7 @@ impl Tracks {
         if track == self.rows.len() {
             self.add_background("violations");
         }
-        let [from, to] = period.map(|at| seconds(at).min(self.end));
+        let [from, to] = period.map(|at| at.as_secs_f64().min(self.end));
         self.rows[track].bars.push((from, to, VIOLATION));
         self.rows[track].dots.extend([(from, VIOLATION), (to, VIOLATION)]);
         if self.legend.iter().all(|entry| entry.text != meaning) {
@@ -185,7 +189,10 @@ impl Tracks {
                 {
                     self.add_bar(
                         track,
-                        (seconds(effect.at), seconds(effect.at + took)),
+                        (
+                            effect.at.as_secs_f64(),
+                            (effect.at + Duration::from_nanos(took)).as_secs_f64(),
+                        ),
                         FAILOVER,
                         "time since the fault",
                     );
@@ -193,10 +200,6 @@ impl Tracks {
             }
         }
     }
-}
-
-fn seconds(nanos: u64) -> f64 {
-    nanos as f64 / 1e9
 }
 
 /// The faults on each link; both directions share a track if a fault hit both.

@@ -25,14 +25,13 @@ pub(crate) struct Band {
 impl Band {
     /// The `index`th fault of a trial that lasted `end` seconds.
     pub(crate) fn of(index: usize, fault: &FaultRecord, end: f64) -> Self {
-        let seconds = |nanos: u64| nanos as f64 / 1e9;
-        let effective = fault.effective.as_ref().map(|effect| seconds(effect.at));
-        let healed = fault.healed.as_ref().map(|effect| seconds(effect.at));
+        let effective = fault.effective.as_ref().map(|effect| effect.at.as_secs_f64());
+        let healed = fault.healed.as_ref().map(|effect| effect.at.as_secs_f64());
         Self {
             label: format!("F{}", index + 1),
             name: fault.name.clone(),
             pattern: (index % usize::from(Style::BANDS)) as u8,
-            requested: seconds(fault.requested.unwrap_or(fault.planned)),
+            requested: fault.requested.unwrap_or(fault.planned).as_secs_f64(),
             active: effective.map(|from| (from, healed.unwrap_or(end).max(from))),
             edges: match (effective, healed) {
                 (Some(from), Some(to)) => vec![from, to],

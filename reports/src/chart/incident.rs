@@ -1,6 +1,6 @@
 //! The timeline of an incident: its faults, the exits and starts of processes, the deadline and the overtime.
 
-use tally_history::{FaultRecord, Window};
+use tally_history::{FaultRecord, TrialTime, Window};
 
 use super::{Arrangement, Axis, Band, Chart, Error, LegendEntry, Row, Rows, Style};
 use crate::incident::{EventKind, Incident, IncidentKind};
@@ -13,27 +13,23 @@ const DOTS: [(EventKind, Style, &str); 2] = [
     (EventKind::Exit, Style::Limit, "exited"),
 ];
 
-fn seconds(nanos: u64) -> f64 {
-    nanos as f64 / 1e9
-}
-
 /// None if there is nothing to draw.
 pub(crate) fn incident(incident: &Incident, faults: &[FaultRecord]) -> Result<Option<Chart>, Error> {
-    let ends = |span: Window| (seconds(span.from), seconds(span.to));
+    let ends = |span: Window| (span.from.as_secs_f64(), span.to.as_secs_f64());
     let spans = incident.span.iter().chain(&incident.overtime);
     let instants = incident
         .events
         .iter()
         .filter_map(|event| event.at)
         .chain(incident.deadline);
-    let times: Vec<u64> = spans
+    let times: Vec<TrialTime> = spans
         .flat_map(|span| [span.from, span.to])
-        .chain(instants.map(|at| at.0))
+        .chain(instants)
         .collect();
     let Some((first, last)) = times.iter().min().zip(times.iter().max()) else {
         return Ok(None);
     };
-    let (from, to) = ((seconds(*first) - 0.5).max(0.0), seconds(*last) + 0.5);
+    let (from, to) = ((first.as_secs_f64() - 0.5).max(0.0), last.as_secs_f64() + 0.5);
 
     let bar = |name: &str, (from, to): (f64, f64), style| Row {
         name: name.to_owned(),
@@ -92,7 +88,7 @@ pub(crate) fn incident(incident: &Incident, faults: &[FaultRecord]) -> Result<Op
         rows: &rows,
         x: [&wide, &narrow],
         shaded: incident.overtime.map(ends),
-        vertical_line: incident.deadline.map(|at| seconds(at.0)),
+        vertical_line: incident.deadline.map(TrialTime::as_secs_f64),
     }
     .panel("")?;
     let title = format!("Course of the {}", incident.kind.name());
@@ -107,7 +103,7 @@ fn node_rows(incident: &Incident) -> Vec<Row> {
         let Some((at, (_, style, _))) = event.at.zip(style) else {
             continue;
         };
-        let dot = (seconds(at.0), style);
+        let dot = (at.as_secs_f64(), style);
         match rows.iter_mut().find(|row| row.name == event.source) {
             Some(row) => row.dots.push(dot),
             None => rows.push(Row {

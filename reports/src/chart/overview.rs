@@ -1,5 +1,7 @@
 //! The chart that opens a comparison: load, ready workers and latency of all arms on one time axis.
 
+use tally_history::TrialTime;
+
 use super::arms::{longest_trial_seconds, median_over_time, median_per_second, tail_latency, timeline};
 use super::{Arrangement, Axis, Chart, Error, LegendEntry, Line, Point, Style, values};
 use crate::arm::{ArmTrials, ComparedTrial};
@@ -26,7 +28,7 @@ struct PanelData {
 /// Each line is the median over an arm's trials. `ready` gives the ready workers of a trial at a time.
 pub(crate) fn overview(
     all_arms: &[ArmTrials<'_>],
-    ready: &dyn Fn(&TrialReport, u64) -> Option<f64>,
+    ready: &dyn Fn(&TrialReport, TrialTime) -> Option<f64>,
 ) -> Result<Chart, Error> {
     let arms = &all_arms[..all_arms.len().min(MAX_ARMS)];
     let end = longest_trial_seconds(arms);

@@ -17,11 +17,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
         .window(window_name::STEADY)
         .map_or(&[][..], |window| &window.spans);
     let is_steady = |second: &&Second| {
-        let from = second.second * 1_000_000_000;
-        let whole_second = Window {
-            from,
-            to: from + 1_000_000_000,
-        };
+        let whole_second = Window::of_second(second.second);
         second.answered > 0
             && spans
                 .iter()

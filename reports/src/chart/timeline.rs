@@ -150,7 +150,7 @@ fn rate(count: u64, index: u64, end: u64) -> Option<u64> {
 }
 
 fn load_strip(trial: &TrialReport) -> Strip {
-    let end = trial.measure_phase().map_or(u64::MAX, |phase| phase.to);
+    let end = trial.measure_phase().map_or(u64::MAX, |phase| phase.to.0);
     let line = |style, name, count: fn(&Second) -> u64| {
         let seconds = trial.summary.seconds.iter();
         line_per_second(
@@ -219,12 +219,12 @@ fn limit_lines(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator
         };
         let spans_within_trial = spans
             .iter()
-            .filter(|span| span.from / 1_000_000_000 < trial.summary.seconds.len() as u64);
+            .filter(|span| span.from.second() < trial.summary.seconds.len() as u64);
 
         let points = spans_within_trial.flat_map(|span| {
             [
-                (span.from as f64 / 1e9, Some(*nanos as f64)),
-                (span.to as f64 / 1e9, None),
+                (span.from.as_secs_f64(), Some(*nanos as f64)),
+                (span.to.as_secs_f64(), None),
             ]
         });
         let name = format!(
@@ -250,7 +250,7 @@ fn error_strip(trial: &TrialReport) -> Strip {
         .take(MAX_DATA_ROWS);
     let marks = losses.flat_map(|loss| [loss.from, loss.to]).map(|at| Mark {
         style: Style::Limit,
-        at: at as f64 / 1e9,
+        at: at.as_secs_f64(),
         value: 0.0,
     });
     Strip {

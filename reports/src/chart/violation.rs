@@ -3,7 +3,7 @@
 mod cycle;
 mod timeline;
 
-use tally_history::{FaultRecord, Step};
+use tally_history::{FaultRecord, Step, TrialTime};
 
 use super::{Chart, Drawing};
 use crate::error::Error;
@@ -30,10 +30,10 @@ pub enum Clock {
 }
 
 impl Clock {
-    pub(crate) fn show(self, at: u64) -> String {
+    pub(crate) fn show(self, at: TrialTime) -> String {
         match self {
-            Self::Time => format!("{:.4} s", at as f64 / 1e9),
-            Self::Position => format!("event {at}"),
+            Self::Time => format!("{:.4} s", at.as_secs_f64()),
+            Self::Position => format!("event {}", at.0),
         }
     }
 }

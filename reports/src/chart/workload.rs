@@ -18,12 +18,8 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
 
     let line = |style, size_index: usize| {
         let sizes = summary.sizes.iter();
-        let points = sizes.map(|(at, size)| {
-            (
-                (*at as f64 / 1e9).min(time.end),
-                Some(f64::from(size[size_index])),
-            )
-        });
+        let points =
+            sizes.map(|(at, size)| (at.as_secs_f64().min(time.end), Some(f64::from(size[size_index]))));
         // The last value holds until the end.
         let end = (time.end, Some(f64::from(last_size[size_index])));
         Line::stepped(style, points.chain([end]).collect())
@@ -35,7 +31,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     ];
 
     let demand = summary.demand.iter();
-    let demand = demand.map(|(at, pods)| ((*at as f64 / 1e9).min(time.end), Some(*pods)));
+    let demand = demand.map(|(at, pods)| (at.as_secs_f64().min(time.end), Some(*pods)));
     if let Some((_, last_demand)) = summary.demand.last() {
         lines.push(Line::stepped(
             Style::Series(2),

@@ -18,7 +18,7 @@ pub(super) fn tables(doc: &mut Document, trial: &TrialReport) {
 fn shutdowns(doc: &mut Document, trial: &TrialReport) {
     let rows = trial.faults.iter().flat_map(|fault| {
         fault.aftermath.shutdowns.iter().map(|shutdown| {
-            let took = unit::nanos(shutdown.exited.saturating_sub(shutdown.signalled));
+            let took = unit::length(shutdown.exited.since(shutdown.signalled));
             [
                 format!("{}: {}", fault.name, shutdown.node),
                 unit::moment(shutdown.signalled),

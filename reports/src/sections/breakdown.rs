@@ -61,7 +61,7 @@ pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
         (window.counts.bytes_received, "received"),
     ] {
         if bytes > 0 {
-            let per_second = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
+            let per_second = unit::bytes((bytes as f64 * 1e9 / window.length.as_nanos() as f64) as u64);
             parts.push(format!("{} {verb} ({per_second}/s)", unit::bytes(bytes)));
         }
     }

@@ -70,7 +70,7 @@ fn describe(term: &[RolePeriod]) -> String {
     };
     let length = until.map_or_else(
         || "until the end".to_owned(),
-        |until| format!("for {}", unit::nanos(until.saturating_sub(observation.at))),
+        |until| format!("for {}", unit::length(until.since(observation.at))),
     );
     let shard = observation.shard().map(|shard| format!(" of {shard}"));
     let who = who + &shard.unwrap_or_default();

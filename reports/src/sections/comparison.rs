@@ -136,13 +136,12 @@ fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error> {
     let system = sections_of_arms(arms, plugins);
     chart::overview(
         &valid_trials(arms, plugins),
-        &|trial, nanos| match &trial.workload {
+        &|trial, time| match &trial.workload {
             Some(workload) => {
-                let (_, [_desired, _existing, ready]) =
-                    workload.sizes.iter().rfind(|(at, _)| *at <= nanos)?;
+                let (_, [_desired, _existing, ready]) = workload.sizes.iter().rfind(|(at, _)| *at <= time)?;
                 Some(f64::from(*ready))
             }
-            None => system.ready_workers(trial, nanos),
+            None => system.ready_workers(trial, time),
         },
     )
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{CheckResult, Effect, FaultRecord};
+use tally_history::{CheckResult, Effect, FaultRecord, TrialTime};
 
 use crate::document::Detail::{Full, Summary};
 use crate::document::Document;
@@ -39,7 +39,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             format!(
                 "at {} for {}",
                 unit::moment(fault.planned),
-                unit::nanos(fault.duration)
+                unit::length(fault.duration)
             )
             .into()
         }),
@@ -118,15 +118,21 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
 
 /// The length of the warm-up, if there is one. The `at` of a fault in the experiment counts from its end.
 fn warmup_length(trial: &TrialReport) -> Option<String> {
-    let length = trial.measure_phase()?.from;
-    (length > 0).then(|| unit::nanos(length))
+    let length = trial.measure_phase()?.from.since(TrialTime::START);
+    (!length.is_zero()).then(|| unit::length(length))
 }
 
 /// `310 ms after its end`: the part of the time to recover that was the service's. None if it recovered during the fault.
 pub(super) fn recovery_since_end(fault: &FaultRecord) -> Option<String> {
     let end = fault.healed.as_ref().filter(|_| !fault.aftermath.one_way)?;
-    let nanos = fault.recovered.as_ref()?.at.checked_sub(end.at)?;
-    Some(format!("{} after its end", unit::nanos(nanos)))
+    let recovered = fault
+        .recovered
+        .as_ref()
+        .filter(|recovered| recovered.at >= end.at)?;
+    Some(format!(
+        "{} after its end",
+        unit::length(recovered.at.since(end.at))
+    ))
 }
 
 /// The word says whether a fault was seen to take effect, and the tone whether all else about it was seen too.
@@ -224,11 +230,11 @@ fn lost_writes_cell(correctness: Option<&Correctness>, fault: &str) -> String {
 fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
     match (fault.effective.as_ref(), step) {
         (Some(effect), Some(step)) if step.at >= effect.at => {
-            format!("after {}", unit::nanos(step.at - effect.at))
+            format!("after {}", unit::length(step.at.since(effect.at)))
         }
         (Some(effect), Some(step)) => format!(
             "{} before its effect was observed",
-            unit::nanos(effect.at - step.at)
+            unit::length(effect.at.since(step.at))
         ),
         (None, Some(step)) => format!("at {}", unit::moment(step.at)),
         (_, None) => NOT_OBSERVED.into(),

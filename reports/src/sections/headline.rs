@@ -119,7 +119,7 @@ fn time_facts(report: &RunReport) -> Vec<(&'static str, String)> {
         let each = if report.trials.len() > 1 { " per trial" } else { "" };
         facts.push((
             "duration",
-            format!("{} measured{each}", unit::nanos(measured.length)),
+            format!("{} measured{each}", unit::length(measured.length)),
         ));
     }
     facts

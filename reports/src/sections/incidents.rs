@@ -101,7 +101,7 @@ fn event_row(event: &Event) -> Vec<Text> {
         _ => Text::from(&event.text),
     };
     if let Some(until) = event.until {
-        text = text.note(format!("repeated until {}", unit::moment(until.0)));
+        text = text.note(format!("repeated until {}", unit::moment(until)));
     }
     // The style sheet highlights a row whose time is emphasised.
     let time = if event.is_telling {

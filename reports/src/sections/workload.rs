@@ -48,7 +48,7 @@ fn rise(rise: &WorkloadRise) -> Vec<String> {
     ];
     let later_stages = WorkloadStage::ALL.iter().skip(1);
     cells.extend(later_stages.map(|stage| match (rise.at(*stage), load_rose_at) {
-        (Some(at), Some(load_rose_at)) => unit::nanos(at.saturating_sub(load_rose_at)),
+        (Some(at), Some(load_rose_at)) => unit::length(at.since(load_rose_at)),
         (Some(at), None) => format!("at {}", unit::moment(at)),
         // A fault was active, and its effect on latency hides that of the load.
         (None, _) if *stage == WorkloadStage::LatencyBack && rise.latency_masked => "unknown".to_owned(),
@@ -69,7 +69,7 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
     if let Some(age) = summary.rises.iter().find_map(|rise| rise.metric_age) {
         notes.push(format!(
             "The metric was {} old when the autoscaler saw it.",
-            unit::nanos(age)
+            unit::length(age)
         ));
     }
     if let Some(bound) = summary.rises.iter().find_map(|rise| rise.bound) {
@@ -143,6 +143,8 @@ pub(super) fn sentence(summary: &WorkloadSummary) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tally_history::TrialTime;
+
     use super::*;
 
     #[test]
@@ -150,7 +152,7 @@ mod tests {
         let reported = |ready| {
             notes(&WorkloadSummary {
                 autoscaler: Some("a".into()),
-                sizes: vec![(0, [2, 2, ready])],
+                sizes: vec![(TrialTime::START, [2, 2, ready])],
                 ..WorkloadSummary::default()
             })
         };
@@ -183,8 +185,8 @@ mod tests {
         );
         one.latency_affected = true;
         one.to = 4;
-        one.stages[0] = Some(10_000_000_000);
-        one.stages[2] = Some(25_000_000_000);
+        one.stages[0] = Some(TrialTime::from_secs(10));
+        one.stages[2] = Some(TrialTime::from_secs(25));
         let row = rise(&one);
         assert_eq!(
             (row[0].as_str(), row[3].as_str(), row[9].as_str()),

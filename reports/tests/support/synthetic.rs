@@ -1,9 +1,11 @@
 //! A synthetic run of a service, with a burst, a killed leader and a paused worker. Everything follows from `seconds`.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 use tally_history::{
-    CheckResult, Counts, Effect, Extra, FaultRecord, FaultTimes, Quantiles, Second, Summary, TrialValidity,
-    Validity, Window, WindowSummary,
+    CheckResult, Counts, Effect, Extra, FaultRecord, FaultTimes, Quantiles, Second, Summary, TrialTime,
+    TrialValidity, Validity, Window, WindowSummary,
 };
 use tally_reports::{
     Attachment, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport, Warning,
@@ -71,7 +73,7 @@ fn second(s: u64, seconds: u64) -> Second {
 
 fn effect(at: u64, evidence: &str) -> Option<Effect> {
     Some(Effect {
-        at,
+        at: TrialTime(at),
         evidence: evidence.into(),
     })
 }
@@ -88,9 +90,9 @@ fn faults(seconds: u64) -> Vec<FaultRecord> {
             aftermath: tally_history::Aftermath::default(),
             recovered_by_load: [].into(),
             failing_by_load: [].into(),
-            planned: at(0.6),
-            duration: at(0.04),
-            requested: Some(at(0.6) + 2 * MS),
+            planned: TrialTime(at(0.6)),
+            duration: Duration::from_nanos(at(0.04)),
+            requested: Some(TrialTime(at(0.6) + 2 * MS)),
             effective: effect(at(0.6) + 11 * MS, "process 4711 is gone (signal 9)"),
             symptom: effect(at(0.6) + 30 * MS, "request 8211 was answered after 1.2 s"),
             detected: effect(
@@ -110,9 +112,9 @@ fn faults(seconds: u64) -> Vec<FaultRecord> {
             aftermath: tally_history::Aftermath::default(),
             recovered_by_load: [].into(),
             failing_by_load: [].into(),
-            planned: at(0.8),
-            duration: at(0.05),
-            requested: Some(at(0.8) + 900 * MS),
+            planned: TrialTime(at(0.8)),
+            duration: Duration::from_nanos(at(0.05)),
+            requested: Some(TrialTime(at(0.8) + 900 * MS)),
             effective: effect(at(0.8) + 1_100 * MS, "state T in /proc"),
             symptom: None,
             detected: effect(at(0.8) + 2_300 * MS, "3 probes missed"),
@@ -163,10 +165,10 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
         statuses: [].into(),
         name: name.into(),
         spans: vec![Window {
-            from: from * SECOND,
-            to: to * SECOND,
+            from: TrialTime::from_secs(from),
+            to: TrialTime::from_secs(to),
         }],
-        length: (to - from) * SECOND,
+        length: Duration::from_secs(to - from),
         latency: quantiles(counts.answered, p50),
         too_few: quantiles(counts.answered, p50).too_few(),
         service: quantiles(counts.answered, p50 - MS),

@@ -9,13 +9,14 @@
 //! is promised, it is also owed one that it has got the successor of.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use tally_history::{Deliveries, Listening, SentMessage, Socket, Window};
+use tally_history::{Deliveries, Listening, SentMessage, Socket, TrialTime, Window};
 
-/// A message that was overtaken is not suspected before this many nanoseconds have passed.
-const MIN_OVERDUE: u64 = 250_000_000;
-/// By how many nanoseconds the clocks of two agents may differ.
-const CLOCK_MARGIN: u64 = 5_000_000;
+/// A message that was overtaken is not suspected before this time has passed.
+const MIN_OVERDUE: Duration = Duration::from_millis(250);
+/// By how much the clocks of two agents may differ.
+const CLOCK_MARGIN: Duration = Duration::from_millis(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
@@ -33,7 +34,7 @@ pub(super) struct Violation {
     /// The request of the message that overtook it.
     pub(super) other: Option<u64>,
     /// If it is lost: when the socket was subscribed, and last answered. Otherwise the times of the two arrivals.
-    pub(super) times: [u64; 2],
+    pub(super) times: [TrialTime; 2],
 }
 
 /// What the sockets of one load got.
@@ -59,22 +60,22 @@ pub(super) struct Findings {
     pub(super) repeats_all: bool,
 }
 
-fn has_fault(faults: &[Window], from: u64, to: u64) -> bool {
+fn has_fault(faults: &[Window], from: TrialTime, to: TrialTime) -> bool {
     faults.iter().any(|fault| fault.from <= to && from < fault.to)
 }
 
 /// The times at which something came from the server.
-fn signs(socket: &Socket) -> impl Iterator<Item = u64> {
+fn signs(socket: &Socket) -> impl Iterator<Item = TrialTime> {
     let arrivals = socket.heard.iter().map(|(_, at)| *at);
     socket.answers.iter().copied().chain(arrivals)
 }
 
 /// The last time at which `socket` was served.
-fn last_served(socket: &Socket, patience: u64, faults: &[Window]) -> Option<u64> {
-    let mut signs: Vec<u64> = signs(socket).collect();
+fn last_served(socket: &Socket, patience: Duration, faults: &[Window]) -> Option<TrialTime> {
+    let mut signs: Vec<TrialTime> = signs(socket).collect();
     signs.sort_unstable();
     signs.iter().rev().copied().find(|at| {
-        let next = signs.partition_point(|later| *later < at.saturating_add(patience));
+        let next = signs.partition_point(|later| *later < *at + patience);
         signs
             .get(next)
             .is_some_and(|later| !has_fault(faults, *at, *later))
@@ -94,8 +95,8 @@ pub(super) fn examine(
             .iter()
             .filter(|(_, socket)| socket.load == load)
     };
-    let mut first_arrivals = BTreeMap::<u32, u64>::new();
-    let mut longest = 0;
+    let mut first_arrivals = BTreeMap::<u32, TrialTime>::new();
+    let mut longest = Duration::ZERO;
     for (number, _) in sockets() {
         let mut seen = BTreeSet::new();
         for (id, message, at) in deliveries
@@ -107,7 +108,7 @@ pub(super) fn examine(
                 .and_modify(|first| *first = at.min(*first))
                 .or_insert(at);
             if !has_fault(faults, message.sent, at) {
-                longest = longest.max(at.saturating_sub(message.sent));
+                longest = longest.max(at.since(message.sent));
             }
         }
     }
@@ -119,7 +120,7 @@ pub(super) fn examine(
     // Each message with the time at which it was accepted, in the order in which they were sent.
     let messages = deliveries.messages.get(&listening.sender).into_iter().flatten();
     let sent = messages.map(|(id, message)| {
-        let was_served = |done: &u64| {
+        let was_served = |done: &TrialTime| {
             message
                 .socket
                 .and_then(|socket| served.get(&socket))
@@ -136,10 +137,9 @@ pub(super) fn examine(
 
     let faults_end = faults
         .iter()
-        .map(|fault| fault.to)
-        .filter(|end| *end < u64::MAX)
+        .filter_map(|fault| fault.to.finite())
         .max()
-        .unwrap_or(0);
+        .unwrap_or(TrialTime::START);
     let mut found = Findings::default();
     // The messages that are missing although a later one of their sender came, and that are not owed yet.
     let mut skipped = Vec::new();
@@ -153,16 +153,16 @@ pub(super) fn examine(
         let (Some(opened), Some(last)) = (socket.opened, signs(socket).max()) else {
             continue;
         };
-        let until = served.get(number).copied().unwrap_or(0);
+        let until = served.get(number).copied().unwrap_or(TrialTime::START);
         let subscribed = live().next().map(|(.., at)| at);
-        let from = subscribed.unwrap_or(u64::MAX).min(opened + patience) + CLOCK_MARGIN;
+        let from = subscribed.unwrap_or(TrialTime::NEVER).min(opened + patience) + CLOCK_MARGIN;
         let later = sent[sent.partition_point(|(_, message, _)| message.sent < from)..].iter();
         let later = later.take_while(|(_, message, _)| message.sent <= last);
         let mut is_deaf = false;
         for (id, message, accepted) in later.filter(|(_, message, _)| message.socket != Some(*number)) {
             let is_missed = !got.arrivals.contains_key(id);
             let is_owed = accepted.is_some_and(|at| at <= until);
-            let Some(subscribed) = subscribed.filter(|at| at + CLOCK_MARGIN <= message.sent) else {
+            let Some(subscribed) = subscribed.filter(|at| *at + CLOCK_MARGIN <= message.sent) else {
                 is_deaf |= is_owed && is_missed && !has_fault(faults, opened, message.sent);
                 continue;
             };
@@ -171,7 +171,7 @@ pub(super) fn examine(
             if is_missed && is_owed {
                 found.add(Kind::Lost, violation);
             } else if is_missed && got.has_overtaken(message) {
-                skipped.push((violation, last - message.sent));
+                skipped.push((violation, last.since(message.sent)));
             }
         }
         found.deaf += u64::from(is_deaf);
@@ -197,7 +197,7 @@ pub(super) fn examine(
 }
 
 impl Violation {
-    const fn of(message: &SentMessage, socket: u32, other: Option<u64>, times: [u64; 2]) -> Self {
+    const fn of(message: &SentMessage, socket: u32, other: Option<u64>, times: [TrialTime; 2]) -> Self {
         Self {
             op: message.op,
             socket,
@@ -211,9 +211,9 @@ impl Violation {
 #[derive(Default)]
 struct Got<'a> {
     /// By message: when it first arrived, and how often it did.
-    arrivals: BTreeMap<u32, (u64, u32)>,
+    arrivals: BTreeMap<u32, (TrialTime, u32)>,
     /// For each sending socket, the message that was sent last of those that have arrived. All of HTTP is one sender.
-    newest: BTreeMap<Option<u32>, (&'a SentMessage, u64)>,
+    newest: BTreeMap<Option<u32>, (&'a SentMessage, TrialTime)>,
 }
 
 impl Got<'_> {
@@ -233,9 +233,9 @@ impl Findings {
     fn compare<'a>(
         &mut self,
         socket: u32,
-        live: impl Iterator<Item = (u32, &'a SentMessage, u64)>,
+        live: impl Iterator<Item = (u32, &'a SentMessage, TrialTime)>,
         listening: &Listening,
-        faults_end: u64,
+        faults_end: TrialTime,
     ) -> Got<'a> {
         let mut got = Got::default();
         let (mut subscribed, mut compared) = (None, Vec::new());

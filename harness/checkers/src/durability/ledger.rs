@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_history::{Found, Result, Spill};
+use tally_history::{Found, Result, Spill, TrialTime};
 
 /// An acknowledged write.
 #[derive(Clone, Copy, Debug)]
@@ -13,8 +13,8 @@ pub(super) struct Write {
     pub(super) node: u16,
     /// The number of its request, if that may be [`Uncovered`](super::Uncovered).
     pub(super) request_number: Option<u32>,
-    /// When the write was acknowledged, in nanoseconds since the start of the trial.
-    pub(super) acknowledged: u64,
+    /// When the write was acknowledged.
+    pub(super) acknowledged: TrialTime,
 }
 
 /// A [`ReadBack`](tally_history::ReadBack) without its text. That type explains the flags.
@@ -23,7 +23,7 @@ pub(super) struct Read {
     pub(super) check: u16,
     /// The index of the node that was read; 0 unless the check reads from every node.
     pub(super) node: u16,
-    pub(super) at: u64,
+    pub(super) at: TrialTime,
     pub(super) found: Found,
     pub(super) provisional: bool,
     pub(super) early: bool,
@@ -41,13 +41,13 @@ impl Read {
         let suspects = self.fault_set_index.map_or(0, |index| u64::from(index) + 1);
         let check_and_node = u64::from(self.check) | u64::from(self.node) << 16;
         [
-            self.at,
+            self.at.0,
             check_and_node | (self.found as u64) << 32 | flags << 35 | suspects << 38,
             previous,
         ]
     }
 
-    fn decode(at: u64, bits: u64) -> Self {
+    fn decode(at: TrialTime, bits: u64) -> Self {
         use Found::{Changed, Doubled, Gone, Kept, Unknown};
         Self {
             at,
@@ -89,7 +89,7 @@ impl Ledger {
         let write_bits = IS_WRITE | u64::from(write.load) | u64::from(write.node) << 16 | request << 33;
         self.requests.set(
             write.id.into(),
-            [write.acknowledged, write_bits, latest_read_link],
+            [write.acknowledged.0, write_bits, latest_read_link],
         );
     }
 
@@ -111,7 +111,7 @@ impl Ledger {
             let mut reads = Vec::new();
             while link > 0 {
                 let [at, bits, previous] = self.reads.get(link - 1);
-                reads.push(Read::decode(at, bits));
+                reads.push(Read::decode(TrialTime(at), bits));
                 link = previous;
             }
             reads.sort_unstable_by_key(|read| (read.check, read.node, read.at, read.found));
@@ -121,7 +121,7 @@ impl Ledger {
                 load: write_bits as u16,
                 node: (write_bits >> 16) as u16,
                 request_number: ((write_bits >> 33) as u32).checked_sub(1),
-                acknowledged,
+                acknowledged: TrialTime(acknowledged),
             };
             Some((write, reads))
         })

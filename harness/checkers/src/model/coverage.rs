@@ -3,11 +3,13 @@
 //! A history without violations proves little if, for example, no write from before a fault was read after it. If a
 //! situation that its coverage requires never occurred, the result is "cannot tell".
 
+use tally_base::nanos;
 use tally_consistency::{Exposure, Operation, Outcome, Report, exposure};
 use tally_history::{Coverage, Doubt, FaultRecord, Window};
 
 use super::recorded::Recorded;
 use crate::checker::Trial;
+use crate::model_time::{model_time, trial_time};
 use crate::restarts::ShieldedLosses;
 
 const SECOND: i64 = 1_000_000_000;
@@ -64,12 +66,15 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
     acknowledged_times.sort_unstable();
     last_seen_times.sort_unstable();
     let counts = trial.faults_under_load().filter_map(|fault| {
-        let begin = fault.effective.as_ref()?.at as i64;
-        let healed = fault.healed.as_ref().map_or(i64::MAX, |healed| healed.at as i64);
+        let begin = model_time(fault.effective.as_ref()?.at);
+        let healed = fault
+            .healed
+            .as_ref()
+            .map_or(i64::MAX, |healed| model_time(healed.at));
         // Almost nothing is acknowledged before a fault at the very start, so the writes during that fault count too.
         let acknowledged_before = if begin < first_acknowledged + MIN_TIME_BEFORE_FAULT {
             healed
-                .min(begin.saturating_add_unsigned(fault.duration))
+                .min(begin.saturating_add_unsigned(nanos(fault.duration)))
                 .max(begin)
         } else {
             begin
@@ -132,7 +137,7 @@ fn find_stall(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Opt
     };
     let healed = trial.faults.iter().filter_map(|fault| fault.healed.as_ref());
     let success_expected_from = healed
-        .map(|healed| healed.at as i64)
+        .map(|healed| model_time(healed.at))
         .fold(writable_from, i64::max);
 
     let failed_starts: Vec<_> = writes()
@@ -149,14 +154,14 @@ fn find_stall(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Opt
         writable_from
     };
     let stalled = Window {
-        from: stalled_from as u64,
-        to: last_attempt as u64,
+        from: trial_time(stalled_from),
+        to: trial_time(last_attempt),
     };
     let healed_faults = trial.faults.iter().filter(|fault| fault.healed.is_some());
     let time_without_faults: u64 = stalled
         .without(healed_faults.filter_map(FaultRecord::active))
         .iter()
-        .map(|span| span.length())
+        .map(|span| span.nanos())
         .sum();
 
     if failed_starts.len() < STALLED_WRITES || (time_without_faults as i64) < tolerated_stall {

@@ -1,14 +1,18 @@
 //! Builds the histories of models from the records of a trial.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
+use tally_base::nanos;
 use tally_consistency::{Entry, History, Outcome as ModelOutcome};
 use tally_history::{
     Contract, Doubt, FINAL_READS, ModelInput, ModelOutput, Outcome, RequestRecord, Result, TrialReader,
     doubtful_replies,
 };
+
+use crate::model_time::model_time;
 
 /// How many doubtful replies a message quotes.
 const MAX_EXAMPLES: usize = 3;
@@ -22,8 +26,8 @@ pub(super) struct Recorded {
     pub(super) doubt: Option<Doubt>,
     /// Operations are missing or misread, so correct results would look wrong.
     pub(super) is_misread: bool,
-    /// The longest that an operation can take, in nanoseconds.
-    deadline: u64,
+    /// The longest that an operation can take.
+    deadline: Duration,
     /// For each function with a response, whether it ever took effect.
     was_ever_applied: BTreeMap<String, bool>,
     cautious: Option<Cautious>,
@@ -201,7 +205,7 @@ impl Recordings {
                 let latest_start = recorded.history.operations().iter().map(|op| op.start).max();
                 recorded
                     .history
-                    .truncate(latest_start.unwrap_or(0) - recorded.deadline as i64);
+                    .truncate(latest_start.unwrap_or(0) - nanos(recorded.deadline) as i64);
                 recorded.doubt = Some(Doubt::new(
                     format!(
                         "the history of the load `{}` is unfinished, so its end was not checked",
@@ -227,15 +231,12 @@ fn push(
 ) -> std::result::Result<(), String> {
     let RequestRecord { op, done } = record;
     let start = done.timing.sent.unwrap_or(op.intended);
+    let end = input.until.or(done.timing.done).or(done.timing.gave_up);
     let mut entry = Entry {
         id: op.id,
         client: input.client,
-        start: input.since.unwrap_or(start) as i64,
-        end: input
-            .until
-            .or(done.timing.done)
-            .or(done.timing.gave_up)
-            .unwrap_or(start) as i64,
+        start: model_time(input.since.unwrap_or(start)),
+        end: model_time(end.unwrap_or(start)),
         outcome: ModelOutcome::Unknown,
         function: &input.f,
         key,

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
@@ -12,7 +12,7 @@ use tally_base::Cause;
 use tally_checkers::{Options, check_history, model_example, model_result};
 use tally_consistency::jepsen::{self, Conventions, Imported, Origin};
 use tally_consistency::{AnyModel, KINDS, Promises};
-use tally_history::{Doubt, Effect, FaultRecord, Validity};
+use tally_history::{Doubt, Effect, FaultRecord, TrialTime, Validity};
 use tally_output::{CommandError, Exit, Output};
 use tally_reports::chart::Clock;
 use tally_reports::{CheckedHistory, Violation};
@@ -235,8 +235,8 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     let violations = found.violations.iter().map(|violation| {
         let mut example = model_example(history, violation);
         for step in &mut example.evidence {
-            step.sent = step.sent.map(time);
-            step.done = step.done.map(time);
+            step.sent = step.sent.map(|position| TrialTime(time(position.0)));
+            step.done = step.done.map(|position| TrialTime(time(position.0)));
         }
         Violation {
             kind: violation.anomaly.to_string(),
@@ -272,7 +272,7 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
 /// Each event of the nemesis (Jepsen's fault injector), as a fault without a duration.
 fn nemesis_faults(imported: &Imported) -> Vec<FaultRecord> {
     let faults = imported.nemesis.iter().map(|(position, name)| {
-        let at = imported.time(*position as u64);
+        let at = TrialTime(imported.time(*position as u64));
         let effect = Some(Effect {
             at,
             evidence: String::new(),
@@ -280,7 +280,7 @@ fn nemesis_faults(imported: &Imported) -> Vec<FaultRecord> {
         FaultRecord {
             effective: effect.clone(),
             healed: effect,
-            ..FaultRecord::planned(name, name, "", at, 0)
+            ..FaultRecord::planned(name, name, "", at, Duration::ZERO)
         }
     });
     faults.collect()

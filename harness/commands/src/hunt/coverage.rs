@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 
 use super::allowed::POWER_LOSS;
 use super::case::Case;
@@ -57,14 +57,12 @@ fn add_count(counts: &mut Counts, name: &str, count: u64) {
 
 /// Whether the outage of `fault` lasted until a later fault, whose restart may be what ended it.
 pub(super) fn outlasts_next(fault: &FaultRecord, all: &[FaultRecord]) -> bool {
-    let later = all
-        .iter()
-        .filter(|other| other.planned >= fault.planned + fault.duration);
+    let later = all.iter().filter(|other| other.planned >= fault.planned_end());
     let next_fault_at = later.filter_map(|other| Some(other.effective.as_ref()?.at)).min();
     let recovered = fault
         .recovered
         .as_ref()
-        .map_or(u64::MAX, |recovered| recovered.at);
+        .map_or(TrialTime::NEVER, |recovered| recovered.at);
     next_fault_at.is_some_and(|next_fault_at| next_fault_at < recovered)
 }
 

@@ -1,7 +1,7 @@
 //! Describes the disk faults that led to a violation: the injected errors, the last disk calls before each crash, and what
 //! the files lost.
 
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 
 /// How many crashes are described.
 const MAX_CRASHES: usize = 2;
@@ -22,7 +22,10 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
         crashes.truncate((first_suspect + 1).max(MAX_CRASHES));
     }
 
-    let mut lines = disk_errors(faults, crashes.last().map_or(u64::MAX, |crash| crash.planned));
+    let mut lines = disk_errors(
+        faults,
+        crashes.last().map_or(TrialTime::NEVER, |crash| crash.planned),
+    );
     for fault in &crashes[crashes.len().saturating_sub(MAX_CRASHES)..] {
         for trace in &fault.aftermath.traces {
             lines.push(format!(
@@ -46,7 +49,7 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
 }
 
 /// The last disk errors that were planned no later than `until`. Their damage may be much older than the last calls before a crash.
-fn disk_errors(faults: &[FaultRecord], until: u64) -> Vec<String> {
+fn disk_errors(faults: &[FaultRecord], until: TrialTime) -> Vec<String> {
     let mut lines = Vec::new();
     for fault in faults.iter().filter(|fault| fault.planned <= until) {
         if fault.recorded_kind().is_disk_fault()

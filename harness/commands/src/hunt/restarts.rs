@@ -1,6 +1,6 @@
 //! Measures how long a program takes to restart. The sweep spaces its faults by this time.
 
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 
 /// For each fault that restarted one of `nodes`, the milliseconds from the start of the program until it served again.
 pub(super) fn restart_times(faults: &[FaultRecord], nodes: &[String]) -> Vec<u64> {
@@ -22,23 +22,28 @@ fn restart_time(fault: &FaultRecord, all: &[FaultRecord]) -> Option<u64> {
         .filter(|other| has_restarted(other, &fault.aftermath.restarted))
         .filter_map(|other| Some(other.effective.as_ref()?.at + other.duration))
         .filter(|at| *at <= healed_at)
-        .fold(fault.effective.as_ref()?.at + fault.duration, u64::max);
+        .fold(fault.effective.as_ref()?.at + fault.duration, Ord::max);
 
     // Outages that follow closely merge into one, which ends only after the last of them. So the start of the next fault also
     // counts as the end of this restart.
-    let recovered_at = fault.recovered.as_ref().map_or(0, |recovered| recovered.at);
+    let recovered_at = fault
+        .recovered
+        .as_ref()
+        .map_or(TrialTime::START, |recovered| recovered.at);
     let serving_again_at = all
         .iter()
         .filter_map(|other| other.requested)
         .filter(|at| *at > healed_at)
-        .fold(recovered_at, u64::min)
+        .fold(recovered_at, Ord::min)
         .max(healed_at);
 
-    Some(serving_again_at.saturating_sub(started_at) / 1_000_000)
+    Some(serving_again_at.since(started_at).as_millis() as u64)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use tally_history::Effect;
 
     use super::*;
@@ -48,13 +53,19 @@ mod tests {
 
     fn effect(at: u64) -> Option<Effect> {
         Some(Effect {
-            at: at * MILLISECOND,
+            at: TrialTime(at * MILLISECOND),
             evidence: String::new(),
         })
     }
 
     fn crash(node: &str, at: u64, healed_at: u64) -> FaultRecord {
-        let mut record = FaultRecord::planned("kill", "kill", node, at * MILLISECOND, DOWNTIME * MILLISECOND);
+        let mut record = FaultRecord::planned(
+            "kill",
+            "kill",
+            node,
+            TrialTime(at * MILLISECOND),
+            Duration::from_millis(DOWNTIME),
+        );
         record.requested = Some(record.planned);
         record.effective = effect(at);
         record.healed = effect(healed_at);

@@ -3,10 +3,11 @@
 mod clusters;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};
-use tally_history::{Effect, FaultRecord, Victim};
+use tally_history::{Effect, FaultRecord, TrialTime, Victim};
 
 use super::aim::{Aim, TimeAllowance};
 use super::allowed::{Allowed, STORAGE_KINDS};
@@ -136,10 +137,10 @@ fn a_case_is_unchanged_if_nothing_smaller_fails_or_time_is_up() {
 #[test]
 fn a_fault_that_begins_while_another_node_still_recovers_is_an_unplanned_overlap() {
     let record = |name, node: &str, times: [u64; 2]| {
-        let mut record = FaultRecord::planned(name, "kill", node, 0, 0);
+        let mut record = FaultRecord::planned(name, "kill", node, TrialTime::START, Duration::ZERO);
         [record.effective, record.healed] = times.map(|at| {
             Some(Effect {
-                at,
+                at: TrialTime(at),
                 evidence: String::new(),
             })
         });
@@ -389,14 +390,14 @@ fault = [
 fn error_then_crash(recovered: u64) -> [FaultRecord; 2] {
     let effect = |at| {
         Some(Effect {
-            at,
+            at: TrialTime(at),
             evidence: "a sync failed".into(),
         })
     };
     [("disk-fail", 10), ("power-loss", 30)].map(|(kind, at)| FaultRecord {
         effective: effect(at),
         recovered: effect(recovered),
-        ..FaultRecord::planned(kind, kind, "", at, 5)
+        ..FaultRecord::planned(kind, kind, "", TrialTime(at), Duration::from_nanos(5))
     })
 }
 

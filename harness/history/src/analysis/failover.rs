@@ -6,17 +6,20 @@
 //! Writes are the requests that are read back, or that change the state of a model. If an experiment has none of
 //! these, every request counts except `GET`, `HEAD`, `OPTIONS` and `SELECT`.
 
+use std::time::Duration;
+
 use super::classes::ClassMatch;
 use super::{Analysis, gaps};
 use crate::cluster::{ClusterSummary, Failover, RoleObservation, RolePeriod};
 use crate::record::FaultRecord;
 use crate::selection::Selection;
+use crate::time::TrialTime;
 use crate::window::{self, Window};
 
 /// A role with one of these words in its name belongs to one node at a time.
 const LEADER_WORDS: [&str; 5] = ["leader", "primary", "master", "coordinator", "active"];
 /// A leader that is elected later than this after a fault and its outage is not attributed to it.
-const MAX_ELECTION_DELAY: u64 = 5 * super::SECOND;
+const MAX_ELECTION_DELAY: Duration = Duration::from_secs(5);
 
 /// Turns observations into periods, each of which lasts until the next observation of the same program and role.
 pub(super) fn periods(mut observations: Vec<RoleObservation>) -> Vec<RolePeriod> {
@@ -141,19 +144,24 @@ impl Analysis {
             fault: fault.name.clone(),
             old_leader: old_leader.clone(),
             new_leader: new_leader.cloned(),
-            time_to_new_leader: elected_at.map(|at| at - effective_at),
-            time_to_first_write: gaps::resumed_at(&writes, span).map(|at| at - effective_at),
+            time_to_new_leader: elected_at.map(|at| at.nanos_since(effective_at)),
+            time_to_first_write: gaps::resumed_at(&writes, span).map(|at| at.nanos_since(effective_at)),
         })
     }
 
     /// Until when an election is attributed to a fault that took effect at `effective_at`. An election after another fault has
     /// begun belongs to that other fault, unless this fault still held the leader down when the other began.
-    fn election_cutoff(&self, effective_at: u64, impact: Window, hit_leader: Option<&String>) -> u64 {
+    fn election_cutoff(
+        &self,
+        effective_at: TrialTime,
+        impact: Window,
+        hit_leader: Option<&String>,
+    ) -> TrialTime {
         let (sole_cause_until, election_delay) = if hit_leader.is_some() {
             (impact.to, MAX_ELECTION_DELAY)
         } else {
             // The extra nanosecond leaves out this fault's own start.
-            (effective_at + 1, 0)
+            (effective_at.next(), Duration::ZERO)
         };
         let fault_starts = self
             .faults
@@ -161,7 +169,7 @@ impl Analysis {
             .filter_map(|other| Some(other.effective.as_ref()?.at));
         fault_starts
             .filter(|at| *at >= sole_cause_until)
-            .fold(impact.to.saturating_add(election_delay), u64::min)
+            .fold(impact.to + election_delay, Ord::min)
     }
 
     /// For each class of requests, whether they are writes within `selection` to a node that `is_counted_node` accepts.

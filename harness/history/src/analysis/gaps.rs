@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Analysis;
+use crate::time::TrialTime;
 use crate::window::Window;
 
 /// The total time of the faults is divided into this many parts. Only the first and last response of each part are
@@ -12,15 +13,15 @@ const PART_COUNT: u64 = 1 << 16;
 impl Analysis {
     /// When requests of the chosen classes were served, ascending: the first and last of each short part of `spans`, and of
     /// each stretch outside them.
-    pub(super) fn arrivals_around(&self, spans: &[Window], is_chosen_class: &[bool]) -> Vec<u64> {
+    pub(super) fn arrivals_around(&self, spans: &[Window], is_chosen_class: &[bool]) -> Vec<TrialTime> {
         let spans = crate::window::merged(spans.iter().copied());
         let until_last_arrival = Window {
-            from: 0,
-            to: self.last_arrival.unwrap_or(0),
+            from: TrialTime::START,
+            to: self.last_arrival.unwrap_or(TrialTime::START),
         };
         let length: u64 = spans
             .iter()
-            .map(|span| span.intersect(until_last_arrival).length())
+            .map(|span| span.intersect(until_last_arrival).nanos())
             .sum();
         let part_length = (length / PART_COUNT).max(1);
 
@@ -35,7 +36,10 @@ impl Analysis {
                 return;
             };
             let span_index = spans.partition_point(|span| span.to < at);
-            let offset_in_span = spans.get(span_index).and_then(|span| at.checked_sub(span.from));
+            let offset_in_span = spans
+                .get(span_index)
+                .filter(|span| span.from <= at)
+                .map(|span| at.nanos_since(span.from));
 
             // An arrival before its span has no offset, so the whole stretch between two spans is one part.
             let part_index = offset_in_span.map(|offset| offset / part_length);
@@ -44,7 +48,7 @@ impl Analysis {
             *last = at.max(*last);
         });
 
-        let mut arrivals: Vec<u64> = parts.into_values().flatten().collect();
+        let mut arrivals: Vec<TrialTime> = parts.into_values().flatten().collect();
         arrivals.dedup();
         arrivals
     }
@@ -52,7 +56,7 @@ impl Analysis {
 
 /// The response that ends the longest pause which begins in `span`; none if no response came after `span`. The very first response
 /// will not do, because it may have been under way when the fault struck.
-pub(super) fn resumed_at(responses: &[u64], span: Window) -> Option<u64> {
+pub(super) fn resumed_at(responses: &[TrialTime], span: Window) -> Option<TrialTime> {
     if *responses.last()? < span.to {
         return None;
     }
@@ -63,13 +67,13 @@ pub(super) fn resumed_at(responses: &[u64], span: Window) -> Option<u64> {
         .take_while(|(start, _)| **start < span.to);
     // Of equally long pauses this takes the first, whereas `max_by_key` would take the last.
     pauses
-        .min_by_key(|(start, end)| std::cmp::Reverse(*end - *start))
+        .min_by_key(|(start, end)| std::cmp::Reverse(end.since(**start)))
         .map(|(_, end)| *end)
 }
 
 /// The longest time between two successive responses that overlaps `impact`, in nanoseconds. None if no response came after the start
 /// of `impact`, or if responses stopped for good before both its end and `last_due`. `responses` are times, ascending.
-pub(crate) fn longest(responses: &[u64], impact: Window, last_due: u64) -> Option<u64> {
+pub(crate) fn longest(responses: &[TrialTime], impact: Window, last_due: TrialTime) -> Option<u64> {
     if *responses.last()? < impact.to.min(last_due) {
         return None;
     }
@@ -78,7 +82,7 @@ pub(crate) fn longest(responses: &[u64], impact: Window, last_due: u64) -> Optio
     let relevant = &responses[first_after.saturating_sub(1)..];
     let gaps = relevant.iter().zip(&relevant[1..]);
     gaps.take_while(|(start, _)| **start < impact.to)
-        .map(|(start, end)| end - start)
+        .map(|(start, end)| end.nanos_since(*start))
         .max()
 }
 
@@ -89,17 +93,21 @@ mod tests {
     /// The gap that a fault causes begins before its impact window and ends with the first response after it.
     #[test]
     fn the_longest_gap_reaches_from_response_to_response() {
-        let responses = [10, 20, 30, 90, 100, 300];
-        let gap = |from, to| longest(&responses, Window { from, to }, 290);
+        let responses = [10, 20, 30, 90, 100, 300].map(TrialTime);
+        let window = |from, to| Window {
+            from: TrialTime(from),
+            to: TrialTime(to),
+        };
+        let gap = |from, to| longest(&responses, window(from, to), TrialTime(290));
         assert_eq!(gap(31, 95), Some(60));
         assert_eq!(gap(40, 50), Some(60));
         assert_eq!(gap(12, 25), Some(10));
         assert_eq!(gap(95, 200), Some(200));
         assert_eq!(gap(0, 15), Some(10));
         assert_eq!(gap(300, 400), None);
-        assert_eq!(longest(&[], Window { from: 0, to: 9 }, 9), None);
+        assert_eq!(longest(&[], window(0, 9), TrialTime(9)), None);
         assert_eq!(
-            longest(&[10, 20], Window { from: 15, to: 50 }, 90),
+            longest(&[10, 20].map(TrialTime), window(15, 50), TrialTime(90)),
             None,
             "it never came back"
         );

@@ -54,7 +54,7 @@ impl Grouping {
             let lengths = analysis.lengths(only_load, &window.spans);
             groups.push(Group {
                 length: (lengths.running < window.length).then_some(lengths.running),
-                rate: summary.counts.sent as f64 * 1e9 / lengths.sending.max(1) as f64,
+                rate: summary.counts.sent as f64 * 1e9 / lengths.sending.as_nanos().max(1) as f64,
                 counts: summary.counts,
                 latency: Quantiles::of(&latency),
                 statuses: summary.statuses,
@@ -161,7 +161,7 @@ impl Analysis {
     /// `function` of the latency of the selected requests that were due in each second, in nanoseconds; 0 without a success.
     pub fn latency_per_second(&self, selection: &Selection, function: Function) -> Vec<u64> {
         let class_matches = self.classes.select(selection);
-        let mut series = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
+        let mut series = vec![0; self.rows.last_due.second().min(LAST_SECOND) as usize + 1];
         self.rows.by_second(|second, rows| {
             let rows = rows
                 .iter()
@@ -211,7 +211,7 @@ impl Analysis {
             .iter()
             .map(|class| Some(self.classes.failure(class)?.label()))
             .collect();
-        let zeros = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
+        let zeros = vec![0; self.rows.last_due.second().min(LAST_SECOND) as usize + 1];
         let mut errors: BTreeMap<String, Vec<u64>> = cause_by_class
             .iter()
             .flatten()

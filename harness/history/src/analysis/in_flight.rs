@@ -8,6 +8,7 @@
 //! that the faults excuse, it has failed by itself, and counts at its due time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::classes::ClassMatch;
 use super::{Analysis, BadWait, SECOND};
@@ -16,6 +17,7 @@ use crate::record::FaultRecord;
 use crate::row::Row;
 use crate::selection::Selection;
 use crate::summary::histogram;
+use crate::time::TrialTime;
 use crate::window::{self, Window};
 
 /// The share of an endpoint's successes that show its ordinary wait. It leaves out the few slow ones of a cold start.
@@ -31,13 +33,16 @@ pub(super) struct Stall {
     /// From its due time until the first fault that it met.
     pub(super) wait: Window,
     /// The time that decides its windows.
-    counted_at: u64,
+    counted_at: TrialTime,
 }
 
 /// The start of the fault that hit `record`, if that is an open stream or a request that failed.
-pub(super) fn hit_at(RequestRecord { op, done }: &RequestRecord, faults: &[FaultRecord]) -> Option<u64> {
+pub(super) fn hit_at(
+    RequestRecord { op, done }: &RequestRecord,
+    faults: &[FaultRecord],
+) -> Option<TrialTime> {
     let end = done.timing.done.or(done.timing.gave_up)?;
-    let after_first_second = op.intended.saturating_add(SECOND)..=end;
+    let after_first_second = op.intended + SECOND..=end;
     if after_first_second.is_empty() {
         return None;
     }
@@ -62,7 +67,7 @@ pub(super) fn hit_at(RequestRecord { op, done }: &RequestRecord, faults: &[Fault
 }
 
 /// When a request that was `due` then would meet its first fault, or the outage after one.
-fn first_met(due: u64, faults: &[FaultRecord]) -> Option<u64> {
+fn first_met(due: TrialTime, faults: &[FaultRecord]) -> Option<TrialTime> {
     let injected = faults.iter().filter(|fault| fault.effective.is_some());
     let not_over = injected.map(window::of_fault).filter(|impact| impact.to > due);
     not_over.map(|impact| impact.from.max(due)).min()
@@ -85,7 +90,7 @@ impl Analysis {
                 // A stream or a download may outlast every quiet period, but it begins.
                 None => row
                     .first_byte()
-                    .is_none_or(|first_byte| first_byte >= wait.length()),
+                    .is_none_or(|first_byte| first_byte >= wait.nanos()),
             };
             let is_stalled =
                 is_overdue && wait.length() >= SECOND && self.is_bad_request(row, BadWait::Failed);
@@ -110,29 +115,34 @@ impl Analysis {
 
     /// From when a request was due until it ended or met a fault.
     fn undisturbed_wait(&self, row: &Row) -> Window {
-        let met = first_met(row.due(), &self.faults).unwrap_or(u64::MAX);
+        let met = first_met(row.due(), &self.faults).unwrap_or(TrialTime::NEVER);
         Window {
             from: row.due(),
             to: met.min(row.ended_at()),
         }
     }
 
-    /// The nanoseconds within which the `endpoints` succeed outside the faults, for those that ever do.
-    fn ordinary_waits(&self, endpoints: impl Iterator<Item = Endpoint>) -> BTreeMap<Endpoint, u64> {
+    /// The time within which the `endpoints` succeed outside the faults, for those that ever do.
+    fn ordinary_waits(&self, endpoints: impl Iterator<Item = Endpoint>) -> BTreeMap<Endpoint, Duration> {
         let mut latencies = BTreeMap::new();
         for endpoint in endpoints {
             latencies.entry(endpoint).or_insert_with(histogram);
         }
         self.rows.scan(&[Window::ALWAYS], |row| {
             if let Some((latency, of_endpoint)) = row.latency().zip(latencies.get_mut(&self.endpoint(row)))
-                && self.undisturbed_wait(row).length() == latency
+                && self.undisturbed_wait(row).nanos() == latency
             {
                 of_endpoint.saturating_record(latency);
             }
         });
         (latencies.into_iter())
             .filter(|(_, latencies)| !latencies.is_empty())
-            .map(|(endpoint, latencies)| (endpoint, latencies.value_at_quantile(ORDINARY_SHARE)))
+            .map(|(endpoint, latencies)| {
+                (
+                    endpoint,
+                    Duration::from_nanos(latencies.value_at_quantile(ORDINARY_SHARE)),
+                )
+            })
             .collect()
     }
 
@@ -142,7 +152,7 @@ impl Analysis {
         let stalls = self.stalls.iter().filter(|stall| {
             class_matches[stall.class as usize] == ClassMatch::Selected
                 && !Window::any_contains(spans, stall.counted_at)
-                && spans.iter().any(|span| span.intersect(stall.wait).length() > 0)
+                && spans.iter().any(|span| !span.intersect(stall.wait).is_empty())
         });
         stalls.copied().collect()
     }

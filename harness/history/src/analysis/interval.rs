@@ -15,6 +15,7 @@ use crate::durable::{stage_bytes, write_bytes};
 use crate::error::{HistoryError, Result};
 use crate::row::Row;
 use crate::summary::histogram;
+use crate::time::TrialTime;
 
 impl Analysis {
     /// Writes `latency.hdr` and `lag.hdr` into a trial's directory.
@@ -61,7 +62,7 @@ impl Analysis {
         for fault in &self.faults {
             let window = self.impact(fault);
             let tag = format!("during:{}", fault.name);
-            let [start, length] = [window.from, window.length()].map(Duration::from_nanos);
+            let [start, length] = [window.from.since(TrialTime::START), window.length()];
             values.reset();
             self.rows
                 .scan(&[window], |row| record_if_known(&mut values, duration_of(row)));

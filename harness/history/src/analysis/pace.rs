@@ -3,47 +3,48 @@
 //! A load with a fixed number of iterations may be done before its time is up, and before the other loads. If it has a rate,
 //! it also stops sending before its last response arrives.
 
+use std::time::Duration;
+
 use super::Analysis;
 use crate::op::RequestRecord;
 use crate::row::Row;
+use crate::time::TrialTime;
 use crate::window::{Window, merged};
 
 /// How far the requests of one load reach.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Extent {
     requests: u64,
-    last_due: u64,
-    last_arrival: u64,
+    last_due: TrialTime,
+    last_arrival: TrialTime,
     /// When its last iteration ended.
-    iterations_end: u64,
+    iterations_end: TrialTime,
 }
 
 impl Extent {
     pub(super) fn add(&mut self, record: &RequestRecord, row: &Row) {
         self.requests += 1;
         self.last_due = self.last_due.max(row.due());
-        self.last_arrival = self.last_arrival.max(row.arrival().unwrap_or(0));
+        self.last_arrival = self.last_arrival.max(row.arrival().unwrap_or(TrialTime::START));
         if let Some(iteration) = &record.done.iteration {
-            self.iterations_end = self
-                .iterations_end
-                .max(iteration.began.saturating_add(iteration.took));
+            self.iterations_end = self.iterations_end.max(iteration.began + iteration.took);
         }
     }
 }
 
 /// When the request after the last of `requests` would have been due.
-pub(super) fn next_due(last_due: u64, requests: u64) -> u64 {
-    let mean_spacing = last_due / requests.saturating_sub(1).max(1);
-    last_due.saturating_add(mean_spacing.max(1))
+pub(super) fn next_due(last_due: TrialTime, requests: u64) -> TrialTime {
+    let mean_spacing = last_due.nanos_since(TrialTime::START) / requests.saturating_sub(1).max(1);
+    last_due + Duration::from_nanos(mean_spacing.max(1))
 }
 
-/// The parts of a window, in nanoseconds.
+/// The parts of a window.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lengths {
     /// In which the load ran.
-    pub(super) running: u64,
+    pub(super) running: Duration,
     /// In which it sent requests.
-    pub(super) sending: u64,
+    pub(super) sending: Duration,
 }
 
 impl Analysis {
@@ -58,9 +59,9 @@ impl Analysis {
             }
         };
         let spans = merged(spans.iter().copied());
-        let length_until = |to: u64| {
+        let length_until = |to: TrialTime| {
             let until = Window {
-                from: 0,
+                from: TrialTime::START,
                 to: to.min(end),
             };
             spans.iter().map(|span| span.intersect(until).length()).sum()
@@ -72,14 +73,14 @@ impl Analysis {
     }
 
     /// When a load of a fixed number of iterations was done, and when it stopped sending.
-    pub(super) fn early_ends(&self, load: usize) -> Option<(u64, u64)> {
+    pub(super) fn early_ends(&self, load: usize) -> Option<(TrialTime, TrialTime)> {
         let (contract, extent) = (self.classes.contract.loads.get(load)?, self.extents.get(load)?);
-        if contract.iterations.is_none() || extent.iterations_end == 0 {
+        if contract.iterations.is_none() || extent.iterations_end == TrialTime::START {
             return None;
         }
         let next_due = next_due(extent.last_due, extent.requests);
         let end = next_due
-            .max(extent.last_arrival.saturating_add(1))
+            .max(extent.last_arrival.next())
             .max(extent.iterations_end);
         // The users of a closed load may all send at once, and then wait: their pace is that of the responses.
         let has_own_pace = contract.users.is_none() && contract.iterations > Some(1);

@@ -5,6 +5,7 @@
 //! plug-in's trial has no coverage.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::classes::ClassMatch;
 use super::{Analysis, gaps};
@@ -14,6 +15,7 @@ use crate::record::FaultRecord;
 use crate::row::End;
 use crate::selection::Selection;
 use crate::summary::{FaultTimes, Summary};
+use crate::time::TrialTime;
 use crate::window::{self, Window};
 use crate::window_name;
 
@@ -30,9 +32,10 @@ impl Analysis {
 
         let final_gap = arrivals
             .last()
-            .map_or(0, |last| self.rows.last_due.saturating_sub(*last));
+            .map_or(0, |last| self.rows.last_due.nanos_since(*last));
         let times = |fault: &FaultRecord| {
-            let since_effect = |later: Option<u64>| Some(later?.saturating_sub(fault.effective.as_ref()?.at));
+            let since_effect =
+                |later: Option<TrialTime>| Some(later?.nanos_since(fault.effective.as_ref()?.at));
             let recovered = match &selection.load {
                 Some(load) => fault.recovered_by_load.get(load).copied(),
                 None => fault.recovered.as_ref().map(|effect| effect.at),
@@ -58,7 +61,7 @@ impl Analysis {
     fn longest_wait(&self, selection: &Selection, span: Window) -> Option<u64> {
         let class_matches = self.classes.select(selection);
         let candidates = Window {
-            from: span.from.saturating_sub(self.longest_duration),
+            from: span.from - Duration::from_nanos(self.longest_duration),
             to: span.to,
         };
         let (mut longest, mut is_known) = (None, true);
@@ -67,7 +70,7 @@ impl Analysis {
                 return;
             }
             match row.waited() {
-                Some(wait) if row.due().saturating_add(wait) >= span.from => {
+                Some(wait) if row.ended_at() >= span.from => {
                     longest = longest.max(Some(wait));
                 }
                 None if row.end == End::Unanswered => is_known = false,
@@ -78,7 +81,7 @@ impl Analysis {
     }
 
     /// The times between which gaps are measured, ascending: the arrivals of successful responses around `fault_spans`.
-    fn gap_boundaries(&self, selection: &Selection, fault_spans: &[Window]) -> Vec<u64> {
+    fn gap_boundaries(&self, selection: &Selection, fault_spans: &[Window]) -> Vec<TrialTime> {
         let class_matches = self.classes.select(selection).into_iter();
         let is_selected: Vec<bool> = class_matches.map(|class| class == ClassMatch::Selected).collect();
         let mut arrivals = self.arrivals_around(fault_spans, &is_selected);
@@ -90,7 +93,7 @@ impl Analysis {
         {
             let mut first_due = first_success;
             let before_success = Window {
-                from: 0,
+                from: TrialTime::START,
                 to: first_success,
             };
             self.rows.scan(&[before_success], |row| {
@@ -120,16 +123,16 @@ impl Analysis {
         }
 
         let selected = self.classes.select(selection);
-        let mut last_success = 0;
+        let mut last_success = TrialTime::START;
         self.rows.scan(&[Window::ALWAYS], |row| {
             if selected[row.class as usize] == ClassMatch::Selected {
-                last_success = last_success.max(row.arrival().unwrap_or(0));
+                last_success = last_success.max(row.arrival().unwrap_or(TrialTime::START));
             }
         });
         let mut lower_bounds = self.fault_times(selection);
         for (times, fault) in lower_bounds.iter_mut().zip(&self.faults) {
             let Some(effect) = &fault.effective else { continue };
-            let latest_of_selected_loads = |by_load: &BTreeMap<String, u64>| match &selection.load {
+            let latest_of_selected_loads = |by_load: &BTreeMap<String, TrialTime>| match &selection.load {
                 Some(load) => by_load.get(load).copied(),
                 None => by_load.values().max().copied(),
             };
@@ -137,16 +140,16 @@ impl Analysis {
             let proven_until = latest_of_selected_loads(&fault.aftermath.proven_by_load);
             let failing_until = latest_of_selected_loads(&fault.failing_by_load);
             // Without an outage, the time until the next success is only the spacing of the requests, so the bound is 0.
-            let unharmed = latest_of_selected_loads(&fault.recovered_by_load).map(|_| 0);
+            let unharmed = latest_of_selected_loads(&fault.recovered_by_load).map(|_| TrialTime::START);
             if let Some(until) = proven_until.or(failing_until).or(unharmed) {
-                times.time_to_recover = Some(until.saturating_sub(effect.at));
+                times.time_to_recover = Some(until.nanos_since(effect.at));
             }
             if let Some(until) = failing_until.or(proven_until) {
                 // The requests sent after the planned end of the load are not among the rows, and some of them may have succeeded.
                 let until = until.min(self.rows.last_due);
                 times
                     .answer_gap
-                    .get_or_insert(until.saturating_sub(last_success.max(effect.at)));
+                    .get_or_insert(until.nanos_since(last_success.max(effect.at)));
             }
         }
         of_faults(&lower_bounds, extract, function, fault)

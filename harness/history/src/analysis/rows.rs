@@ -8,9 +8,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use super::SECOND;
 use crate::error::{HistoryError, Result};
 use crate::row::{End, Row, due_in};
+use crate::time::TrialTime;
 use crate::window::{Window, merged};
 
 /// A new row is moved back past at most this many rows to keep its chunk sorted.
@@ -24,8 +24,8 @@ type EncodedRow = [[u8; 8]; 7];
 #[derive(Debug)]
 struct Chunk {
     /// The due times of its first and last row.
-    first: u64,
-    last: u64,
+    first: TrialTime,
+    last: TrialTime,
     /// Empty if the rows are in the file, at the offset that follows from the chunk's index.
     rows: Vec<Row>,
 }
@@ -42,9 +42,9 @@ pub(super) struct Rows {
     /// The first error in reading the file, which [`Rows::verify`] reports.
     read_error: OnceLock<io::ErrorKind>,
     /// After [`Rows::cut_at_stop`]: the first due time that is left out.
-    cutoff: Option<u64>,
+    cutoff: Option<TrialTime>,
     pub(super) count: u64,
-    pub(super) last_due: u64,
+    pub(super) last_due: TrialTime,
 }
 
 impl Rows {
@@ -187,16 +187,16 @@ impl Rows {
         for (position, index) in order.iter().enumerate() {
             rows.clear();
             self.load(*index, &mut buffer, &mut rows);
-            for same_second in rows.chunk_by(|a, b| a.window_time / SECOND == b.window_time / SECOND) {
+            for same_second in rows.chunk_by(|a, b| a.window_time.second() == b.window_time.second()) {
                 pending
-                    .entry(same_second[0].window_time / SECOND)
+                    .entry(same_second[0].window_time.second())
                     .or_default()
                     .extend_from_slice(same_second);
             }
             // Chunks overlap in time, so a second is complete only if the next chunk begins after it.
             let first_incomplete_second = order
                 .get(position + 1)
-                .map_or(u64::MAX, |next| self.chunks[*next].first / SECOND);
+                .map_or(u64::MAX, |next| self.chunks[*next].first.second());
             while let Some(second) = pending
                 .first_entry()
                 .filter(|second| *second.key() < first_incomplete_second)
@@ -208,12 +208,12 @@ impl Rows {
 
     /// Leaves out the requests that a stop cut off, and those that were due after the last one that was sent.
     pub(super) fn cut_at_stop(&mut self) {
-        let mut cutoff = 0;
+        let mut cutoff = TrialTime::START;
         let mut count = 0;
-        let mut last_due = 0;
+        let mut last_due = TrialTime::START;
         self.scan(&[Window::ALWAYS], |row| {
             if row.end != End::Dropped {
-                cutoff = cutoff.max(row.window_time + 1);
+                cutoff = cutoff.max(row.window_time.next());
             }
         });
         self.cutoff = Some(cutoff);
@@ -228,15 +228,17 @@ impl Rows {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::op::Timing;
 
     fn row(n: u64) -> Row {
         use End::{Answered, Dropped, Failed, Refused, Stopped, Unanswered, Undecided};
-        let due = n * SECOND / 100;
+        let due = TrialTime::START + Duration::from_millis(10 * n);
         let timing = Timing {
-            sent: Some(due + 1),
-            done: Some(due + n),
+            sent: Some(due.next()),
+            done: Some(due + Duration::from_nanos(n)),
             ..Timing::default()
         };
         let mut row = Row::new(
@@ -269,8 +271,8 @@ mod tests {
             assert_eq!(held, if fills_up { 1_000 } else { 1_000 % ROWS_PER_CHUNK });
             let (mut found, mut seconds) = (Vec::new(), Vec::new());
             let spans = [(1, 4), (3, 10)].map(|(from, to)| Window {
-                from: from * SECOND,
-                to: to * SECOND,
+                from: TrialTime::from_secs(from),
+                to: TrialTime::from_secs(to),
             });
             rows.scan(&spans, |row| found.push(*row));
             found.sort_by_key(|row| row.window_time);

@@ -6,6 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use tally_base::nanos;
+
 use super::classes::ClassMatch;
 use super::rows::Rows;
 use super::values::Values;
@@ -18,6 +20,7 @@ use crate::op::{RequestRecord, STREAM_SAMPLES, group_sample};
 use crate::row::{End, Row};
 use crate::selection::Selection;
 use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histogram};
+use crate::time::TrialTime;
 use crate::window::Window;
 
 /// The tag of an iteration's row. The row of a sample is tagged with the index of its metric.
@@ -35,7 +38,7 @@ pub(super) struct Users {
     /// The class of a request on each listening socket, for the rows of its deliveries.
     socket_classes: BTreeMap<u32, u32>,
     /// When the last iteration ended.
-    pub(super) end: u64,
+    pub(super) end: TrialTime,
 }
 
 /// Which users of one load ran iterations, and when.
@@ -50,18 +53,13 @@ struct Activity {
 impl Activity {
     fn add(&mut self, user: u32, span: Window) {
         let user = (user as usize).min(MAX_USER_INDEX);
-        let last_second = (span.to / SECOND).min(LAST_SECOND);
+        let last_second = span.to.second().min(LAST_SECOND);
         self.took_part.resize(self.took_part.len().max(user + 1), false);
         self.took_part[user] = true;
         self.busy_nanos
             .resize(self.busy_nanos.len().max(last_second as usize + 1), 0);
-        for second in span.from / SECOND..=last_second {
-            self.busy_nanos[second as usize] += span
-                .intersect(Window {
-                    from: second * SECOND,
-                    to: (second + 1) * SECOND,
-                })
-                .length();
+        for second in span.from.second()..=last_second {
+            self.busy_nanos[second as usize] += span.intersect(Window::of_second(second)).nanos();
         }
     }
 }
@@ -87,7 +85,7 @@ impl Users {
             loads: vec![Activity::default(); contract.loads.len()],
             deliveries: Deliveries::new(contract),
             socket_classes: BTreeMap::new(),
-            end: 0,
+            end: TrialTime::START,
         }
     }
 
@@ -145,7 +143,7 @@ impl Users {
                 .live(number, listening)
                 .filter(|(id, ..)| seen.insert(*id))
             {
-                let time = at.saturating_sub(message.intended) as f64;
+                let time = at.nanos_since(message.intended) as f64;
                 self.rows
                     .push(Row::sample(message.intended, class, tag, End::Answered, time));
             }
@@ -154,7 +152,12 @@ impl Users {
     }
 
     /// Records the samples of a request and the iteration that it ends, if any. The request is counted at the time `at`.
-    pub(super) fn add(&mut self, record @ RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
+    pub(super) fn add(
+        &mut self,
+        record @ RequestRecord { op, done }: &RequestRecord,
+        class: u32,
+        at: TrialTime,
+    ) {
         self.deliveries.add(record);
         if let Some(socket) = done.messages.as_ref().and_then(|messages| messages.socket) {
             self.socket_classes.entry(socket).or_insert(class);
@@ -164,7 +167,7 @@ impl Users {
                 // `at` is later than the due time if a fault caught the stream. A first event that had arrived by then
                 // stays at the due time, so that it does not count toward the fault.
                 let [_events, (first_event, _), _event_gap] = STREAM_SAMPLES;
-                let precedes_fault = name == first_event && op.intended.saturating_add(value as u64) < at;
+                let precedes_fault = name == first_event && (value as u64) < at.nanos_since(op.intended);
                 let sampled_at = if precedes_fault { op.intended } else { at };
                 self.rows
                     .push(Row::sample(sampled_at, class, tag, End::Answered, value));
@@ -183,11 +186,11 @@ impl Users {
                 Ending::Failed => End::Failed,
                 Ending::Interrupted | Ending::Stuck => End::Stopped,
             };
-            let to = began.saturating_add(took);
+            let to = began + took;
             load.add(user, Window { from: began, to });
             self.end = self.end.max(to);
             self.rows
-                .push(Row::sample(began, class, ITERATION_TAG, end, took as f64));
+                .push(Row::sample(began, class, ITERATION_TAG, end, nanos(took) as f64));
         }
     }
 }
@@ -249,7 +252,7 @@ impl Analysis {
             }
         });
 
-        let seconds = (self.rows.last_due / SECOND) as usize + 1;
+        let seconds = self.rows.last_due.second() as usize + 1;
         let summaries = loads
             .into_iter()
             .enumerate()
@@ -278,7 +281,7 @@ impl Analysis {
                         .busy_nanos
                         .iter()
                         .take(seconds)
-                        .map(|busy_nanos| busy_nanos.div_ceil(SECOND))
+                        .map(|busy_nanos| busy_nanos.div_ceil(nanos(SECOND)))
                         .collect(),
                     completed: durations.len(),
                     duration: Quantiles::of(&durations),

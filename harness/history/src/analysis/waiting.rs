@@ -6,6 +6,9 @@
 //! The caller says which requests are *bad*. One *hung* if it also had no response after a wait of `SETTLING_TIME` or more.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tally_base::nanos;
 
 use super::classes::ClassMatch;
 use super::{Analysis, LAST_SECOND, SECOND};
@@ -22,8 +25,8 @@ pub enum BadWait {
     Failed,
     /// Also those that were stalled until a fault caught them, which may have failed without it.
     FailedOrStalled,
-    /// Those that took longer than so many nanoseconds.
-    SlowerThan(u64),
+    /// Those that took longer than this.
+    SlowerThan(Duration),
 }
 
 /// The requests of one load that were pending at one node in one second.
@@ -41,7 +44,7 @@ impl Pending {
     /// The nanoseconds of the users' time that count as lost. If hung requests took more than half of the users' time,
     /// all wasted time counts. Otherwise it is weighted by the share of bad requests.
     fn lost_nanos(&self, users: u32) -> f64 {
-        if 2 * self.hung_nanos > u64::from(users) * SECOND {
+        if 2 * self.hung_nanos > u64::from(users) * nanos(SECOND) {
             return self.wasted_nanos as f64;
         }
         self.wasted_nanos as f64 * self.bad_requests as f64 / self.requests as f64
@@ -125,7 +128,7 @@ impl Analysis {
                     requests_of_load += 1;
                     let seconds = pending_by_node.entry(class.node).or_default();
                     let parts = spans.iter().map(|span| span.intersect(stall.wait));
-                    for part in parts.filter(|part| part.length() > 0) {
+                    for part in parts.filter(|part| !part.is_empty()) {
                         add_wait(seconds, part, true, is_long(stall.wait));
                     }
                 }
@@ -135,7 +138,7 @@ impl Analysis {
         let users_per_node = users.div_ceil(pending_by_node.len().max(1) as u32);
         let seconds = pending_by_node.values().flat_map(BTreeMap::values);
         let lost_nanos: f64 = seconds.map(|second| second.lost_nanos(users_per_node)).sum();
-        let length: u64 = spans.iter().map(|span| span.length()).sum();
+        let length: u64 = spans.iter().map(|span| span.nanos()).sum();
         let share_of_load = requests_of_load as f64 / requests_of_all_loads.max(1) as f64;
         let total_user_nanos = length.max(1) as f64 * f64::from(users.max(1));
         (lost_nanos / total_user_nanos).min(1.0) * share_of_load
@@ -144,7 +147,9 @@ impl Analysis {
     pub(super) fn is_bad_request(&self, row: &Row, bad: BadWait) -> bool {
         match bad {
             // Until it is sent, a request may be waiting for Tally.
-            BadWait::SlowerThan(limit) => row.latency() > Some(limit.saturating_add(row.lag().unwrap_or(0))),
+            BadWait::SlowerThan(limit) => {
+                row.latency() > Some(nanos(limit).saturating_add(row.lag().unwrap_or(0)))
+            }
             _ if self.classes.is_exempt(&self.classes.all[row.class as usize]) => false,
             _ => matches!(
                 row.end,
@@ -156,24 +161,19 @@ impl Analysis {
 
 /// Whether `wait` is long enough to be a hang.
 fn is_long(wait: Window) -> bool {
-    u128::from(wait.length()) >= SETTLING_TIME.as_nanos()
+    wait.length() >= SETTLING_TIME
 }
 
 /// Whether `wait` began after one of `faults` had ended, and overlaps none of them.
 fn follows_fault(wait: Window, faults: &[Window]) -> bool {
     faults.iter().any(|fault| fault.to <= wait.from)
-        && faults.iter().all(|fault| fault.intersect(wait).length() == 0)
+        && faults.iter().all(|fault| fault.intersect(wait).is_empty())
 }
 
 /// Counts one request in every second that its `wait` overlaps.
 fn add_wait(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, has_hung: bool) {
-    for second in wait.from / SECOND..=(wait.to / SECOND).min(LAST_SECOND) {
-        let length = wait
-            .intersect(Window {
-                from: second * SECOND,
-                to: (second + 1) * SECOND,
-            })
-            .length();
+    for second in wait.from.second()..=wait.to.second().min(LAST_SECOND) {
+        let length = wait.intersect(Window::of_second(second)).nanos();
         let pending = seconds.entry(second).or_default();
         pending.requests += 1;
         pending.bad_requests += u64::from(is_bad);

@@ -42,7 +42,7 @@ impl Timeline {
         }
 
         // Expectations count the errors of the load itself. In the overtime, only the successes since the last one are evidence.
-        let load_end = TrialTime(self.promises.measure.to);
+        let load_end = self.promises.measure.to;
         let failures = group
             .slots
             .iter()
@@ -65,7 +65,7 @@ impl Timeline {
     /// Whether more requests of the overtime failed beyond the `deadline` than the budget allows. No expectation counts them, so they
     /// prevent a pass even if they are too few for an outage.
     pub(super) fn fails_in_overtime(&self, group: &JudgedGroup<'_>, deadline: TrialTime) -> bool {
-        let load_end = TrialTime(self.promises.measure.to);
+        let load_end = self.promises.measure.to;
         self.supports_overtime()
             && group.is_over_budget_after(deadline)
             && group.is_over_budget_after(deadline.max(load_end))

@@ -27,7 +27,7 @@ impl Timeline {
     /// When `load` was to end. One with a fixed number of iterations ends with the last of them.
     fn load_end(&self, load: u16, whole: &JudgedGroup<'_>) -> Option<TrialTime> {
         let planned = self.contract.loads.get(usize::from(load))?.end;
-        (planned.map(TrialTime)).or_else(|| whole.slots.iter().map(|slot| slot.end).max())
+        planned.or_else(|| whole.slots.iter().map(|slot| slot.end).max())
     }
 
     /// The last fault that `load` answers for, and when the load was to end.
@@ -92,8 +92,7 @@ impl Timeline {
             return Vec::new();
         };
         let quiet = self.before_faults(log);
-        let counts =
-            |slot: &Slot| slot.served > 0 || (slot.first_sent.0 >= quiet.from && slot.end.0 < quiet.to);
+        let counts = |slot: &Slot| slot.served > 0 || (slot.first_sent >= quiet.from && slot.end < quiet.to);
         let has_to_serve = |load: u16, group: RequestGroup| {
             let promises = self.promises.of_load(load);
             let budget = promises.error_budget.or(promises.max_routine_errors);

@@ -247,7 +247,7 @@ impl Timeline {
             // The overtime begins when the last request has ended, which a long timeout can delay beyond the deadline.
             let is_seen_late = period.until == TrialTime::NEVER
                 && !course.lasted().is_zero()
-                && course.recovered > Some(period.deadline.max(TrialTime(self.promises.measure.to)));
+                && course.recovered > Some(period.deadline.max(self.promises.measure.to));
             let is_unobserved = self.owes_recovery(&period) && (course.recovered.is_none() || is_seen_late);
             row.lapse = row
                 .lapse
@@ -307,8 +307,8 @@ impl Timeline {
 
     /// The time allowed for an outage that the reads after the load show. Older trials have only this one.
     fn time_allowed_for_reads(&self) -> Duration {
-        let nanos = self.promises.recovery.or(self.contract.outage_limit);
-        nanos.map_or(Duration::MAX, Duration::from_nanos)
+        let allowed = self.promises.recovery.or(self.contract.outage_limit);
+        allowed.unwrap_or(Duration::MAX)
     }
 
     /// The outage of the read-backs of `load`. Nothing shows when it began, so any fault may have caused it.
@@ -330,7 +330,7 @@ impl Timeline {
         let (lapse, sign, text) = if let Some(read) = &reads.unreadable
             && !faults.is_empty()
             && let Some(transcript) = &read.transcript
-            && TrialTime(read.sent.unwrap_or(read.at)) > deadline
+            && read.sent.unwrap_or(read.at) > deadline
         {
             let text = format!(
                 "read-backs still got server errors {} after {} had ended, beyond the deadline of {}: {} -> {}",
@@ -381,7 +381,9 @@ impl Timeline {
     /// The outage if nothing at all was served any more, not even a read after the load. It needs no fault.
     fn silence(&self, faults: &[Fault], log: &[FaultRecord]) -> Option<JudgedOutage> {
         // A fault that never ended excuses the silence.
-        let faults_end = TrialTime(log.iter().try_fold(0, |end, fault| Some(fault.end()?.max(end)))?);
+        let faults_end = log
+            .iter()
+            .try_fold(TrialTime::START, |end, fault| Some(fault.end()?.max(end)))?;
         let last_served = self.reads.last_served?;
         let slots = self
             .loads

@@ -14,10 +14,10 @@ use super::{CONVINCING_SUCCESSES, JudgedGroup, MAX_NOISE_DURATION, Period, SETTL
 use crate::record::FaultRecord;
 use crate::time::TrialTime;
 
-/// How many nanoseconds the overtime may last beyond the deadline. Only failures after the deadline prove that it was missed.
-pub const PROOF_TIME: u64 = 5_000_000_000;
+/// How long the overtime may last beyond the deadline. Only failures after the deadline prove that it was missed.
+pub const PROOF_TIME: Duration = Duration::from_secs(5);
 /// Replaces [`PROOF_TIME`] for a load that sends too few requests in that time to rule out chance.
-pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
+pub const LONGEST_PROOF_TIME: Duration = Duration::from_secs(30);
 /// This many requests suffice to prove that a service fails half of them, if it failed none of 25 before the fault.
 const PROOF_REQUESTS: u64 = 150;
 /// How many requests have to succeed after an outage that ended with its fault.
@@ -30,8 +30,8 @@ impl Timeline {
     }
 
     /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline, and those that have shown
-    /// too little since the faults. All faults are over, and the overtime has lasted for `overdue` nanoseconds beyond the deadline.
-    pub fn undecided_loads(&self, log: &[FaultRecord], overdue: u64) -> Vec<u16> {
+    /// too little since the faults. All faults are over, and the overtime has lasted for `overdue` beyond the deadline.
+    pub fn undecided_loads(&self, log: &[FaultRecord], overdue: Duration) -> Vec<u16> {
         // Later requests say nothing about faults that were all over before another began.
         let all_faults = self.faults(log);
         let is_fresh_start = |index: &usize| {
@@ -41,7 +41,7 @@ impl Timeline {
         };
         let faults = &all_faults[(0..all_faults.len()).rfind(is_fresh_start).unwrap_or(0)..];
 
-        let load_end = TrialTime(self.promises.measure.to);
+        let load_end = self.promises.measure.to;
         let has_time = |group: &JudgedGroup<'_>, load: &JudgedGroup<'_>, deadline: TrialTime| {
             overdue < PROOF_TIME || group.needs_more_requests(load, deadline)
         };
@@ -83,7 +83,7 @@ impl Timeline {
     pub(super) fn owes_recovery(&self, period: &Period) -> bool {
         let has_overtime = self.supports_overtime() && period.deadline != TrialTime::NEVER;
         period.faults_end != TrialTime::NEVER
-            && (has_overtime || period.planned_end.0 < self.promises.measure.to)
+            && (has_overtime || period.planned_end < self.promises.measure.to)
     }
 }
 

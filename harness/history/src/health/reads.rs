@@ -29,8 +29,7 @@ pub(super) struct Reads {
 impl Reads {
     pub(super) fn add(&mut self, read: &ReadBack, contract: &Contract) {
         if read.streak == 0 {
-            let sent = TrialTime(read.sent.unwrap_or(read.at));
-            self.add_attempt(read.outage, sent, TrialTime(read.at));
+            self.add_attempt(read.outage, read.sent.unwrap_or(read.at), read.at);
         }
         // Older lines do not name their load, and count for the first that has a read-back.
         let first = contract.loads.iter().position(|load| !load.read_backs.is_empty());
@@ -42,7 +41,7 @@ impl Reads {
         let outage = done.outage_cause();
         let end = done.timing.done.or(outage.and(done.timing.gave_up));
         if let Some((sent, end)) = done.timing.sent.zip(end).filter(|_| !done.elsewhere) {
-            self.add_attempt(outage, TrialTime(sent), TrialTime(end));
+            self.add_attempt(outage, sent, end);
         }
     }
 
@@ -81,7 +80,7 @@ impl ReadGroup {
         if read.early || read.control {
             return;
         }
-        let (at, follows_errors) = (TrialTime(read.at), read.server_errors > 0);
+        let (at, follows_errors) = (read.at, read.server_errors > 0);
         if follows_errors || read.unreadable || read.outage.is_some() {
             let (first, last) = self.failing.unwrap_or((at, at));
             self.failing = Some((first.min(at), last.max(at)));

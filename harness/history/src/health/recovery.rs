@@ -81,13 +81,13 @@ impl Recovery {
     /// Stores it in `fault`, under the `name` of its load or step.
     fn record(self, name: String, fault: &mut FaultRecord) {
         if self.last_bad_sent.is_some() {
-            let proven_until = self.proven_until.unwrap_or_default().0;
+            let proven_until = self.proven_until.unwrap_or_default();
             fault.aftermath.proven_by_load.insert(name.clone(), proven_until);
         }
         if let Some(at) = self.at {
-            fault.recovered_by_load.insert(name, at.0);
+            fault.recovered_by_load.insert(name, at);
         } else if let Some(last) = self.last_bad_sent {
-            fault.failing_by_load.insert(name, last.0);
+            fault.failing_by_load.insert(name, last);
         }
     }
 }
@@ -126,7 +126,7 @@ impl Timeline {
         for fault in &faults {
             let (record, loads) = (&mut log[fault.index], &loads_by_fault[fault.index]);
             let excused = loads.iter().map(|(_, load)| load.excused_until);
-            record.aftermath.deadline = excused.fold(fault.deadline, Ord::max).finite().map(|at| at.0);
+            record.aftermath.deadline = excused.fold(fault.deadline, Ord::max).finite();
             record.recovered = self.last_recovery(loads);
         }
     }
@@ -156,10 +156,10 @@ impl Timeline {
         let outages = loads.iter().filter(|(_, load)| load.last_bad_sent.is_some());
         let Some((load, last)) = outages.max_by_key(|(_, load)| load.at.unwrap_or(TrialTime::NEVER)) else {
             let first_success = loads.iter().filter_map(|(_, load)| load.at).min()?;
-            return Some(Effect::no_outage(first_success.0));
+            return Some(Effect::no_outage(first_success));
         };
         Some(Effect {
-            at: last.at?.0,
+            at: last.at?,
             evidence: match self.name(*load, RequestGroup::Whole).as_str() {
                 "" => "the end of the last outage".to_owned(),
                 name => format!("the end of the last outage of the load `{name}`"),

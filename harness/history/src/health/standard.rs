@@ -116,7 +116,7 @@ impl Standard {
             max_ordinary_wait: max_ordinary_wait.unwrap_or(MAX_NOISE_DURATION),
             slow_threshold: max_ordinary_wait
                 .unwrap_or(Duration::MAX)
-                .max(Duration::from_nanos(promises.latency.unwrap_or(0))),
+                .max(promises.latency.unwrap_or_default()),
             max_send_gap: promises
                 .is_closed
                 .then(|| send_gaps.fold(MAX_NOISE_DURATION, Duration::max)),
@@ -128,10 +128,10 @@ impl Standard {
 pub(super) fn baseline(slots: &[Slot], before_faults: Window) -> impl Iterator<Item = &Slot> + Clone {
     let earlier = slots
         .iter()
-        .take_while(move |slot| slot.first_sent.0 < before_faults.to);
-    let completed = earlier.filter(move |slot| slot.end.0 < before_faults.to);
+        .take_while(move |slot| slot.first_sent < before_faults.to);
+    let completed = earlier.filter(move |slot| slot.end < before_faults.to);
     let has_measure_phase_slots = completed
         .clone()
-        .any(|slot| slot.first_sent.0 >= before_faults.from);
-    completed.filter(move |slot| slot.first_sent.0 >= before_faults.from || !has_measure_phase_slots)
+        .any(|slot| slot.first_sent >= before_faults.from);
+    completed.filter(move |slot| slot.first_sent >= before_faults.from || !has_measure_phase_slots)
 }

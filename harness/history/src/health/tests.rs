@@ -12,13 +12,21 @@ use crate::{
 
 const MILLISECOND: u64 = 1_000_000;
 
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MILLISECOND)
+}
+
+const fn in_ms(at: TrialTime) -> u64 {
+    at.0 / MILLISECOND
+}
+
 #[derive(Clone, Copy)]
 struct Request {
     load: u16,
     step: Option<u16>,
     node: Option<u16>,
-    due: u64,
-    end: u64,
+    due: TrialTime,
+    end: TrialTime,
     served: bool,
     is_cut_off: bool,
 }
@@ -54,15 +62,15 @@ fn timeline(seconds: u64) -> Timeline {
         name: name.into(),
         steps: vec!["read".into(), "write".into()],
         required_steps: vec![0, 1],
-        end: Some(seconds * 1_000 * MILLISECOND),
+        end: Some(TrialTime::from_secs(seconds)),
         ..LoadContract::default()
     });
     let promises = Promises {
         measure: Window {
-            from: 0,
-            to: seconds * 1_000 * MILLISECOND,
+            from: TrialTime::START,
+            to: TrialTime::from_secs(seconds),
         },
-        recovery: Some(5_000 * MILLISECOND),
+        recovery: Some(Duration::from_secs(5)),
         is_pinned: true,
         loads: Vec::new(),
     };
@@ -84,8 +92,8 @@ fn load(load: u16, step: usize, fate: impl Fn(u64) -> (u64, bool)) -> Vec<Reques
             step: None,
             node: None,
             is_cut_off: false,
-            due: due * MILLISECOND,
-            end: end * MILLISECOND,
+            due: ms(due),
+            end: ms(end),
             served,
         }
     };
@@ -103,7 +111,7 @@ fn explained(faults: &[(u64, u64)], loads: &[Vec<Request>]) -> Vec<FaultRecord> 
 fn explained_in(mut timeline: Timeline, faults: &[(u64, u64)], loads: &[Vec<Request>]) -> Vec<FaultRecord> {
     let effect = |at: u64| {
         Some(Effect {
-            at: at * MILLISECOND,
+            at: ms(at),
             evidence: String::new(),
         })
     };
@@ -114,8 +122,8 @@ fn explained_in(mut timeline: Timeline, faults: &[(u64, u64)], loads: &[Vec<Requ
             "crash",
             "kill",
             "service",
-            from * MILLISECOND,
-            (to - from) * MILLISECOND,
+            ms(*from),
+            Duration::from_millis(to - from),
         )
     };
     let mut faults: Vec<_> = faults.iter().map(fault).collect();
@@ -129,7 +137,7 @@ fn explained_in(mut timeline: Timeline, faults: &[(u64, u64)], loads: &[Vec<Requ
 /// When the service recovered from each of `faults`, in ms.
 fn recovered(faults: &[(u64, u64)], loads: &[Vec<Request>]) -> Vec<Option<u64>> {
     let faults = explained(faults, loads);
-    let at = |fault: &FaultRecord| Some(fault.recovered.as_ref()?.at / MILLISECOND);
+    let at = |fault: &FaultRecord| Some(in_ms(fault.recovered.as_ref()?.at));
     faults.iter().map(at).collect()
 }
 
@@ -159,7 +167,7 @@ fn a_step_that_is_not_reached_has_not_recovered() {
             .collect();
         let fault = &explained(&[(1_000, 2_000)], &[first, second])[0];
         assert_eq!(
-            fault.recovered_by_load.get("a.write").map(|at| at / MILLISECOND),
+            fault.recovered_by_load.get("a.write").copied().map(in_ms),
             expected
         );
     }
@@ -185,7 +193,7 @@ fn each_load_and_step_has_its_own_recovery() {
     let times: Vec<_> = fault
         .recovered_by_load
         .iter()
-        .map(|(name, at)| (name.as_str(), at / MILLISECOND))
+        .map(|(name, at)| (name.as_str(), in_ms(*at)))
         .collect();
     assert_eq!(times, [("a", 3_002), ("a.read", 1_002), ("a.write", 3_002)]);
 }
@@ -224,7 +232,7 @@ fn slow_requests_before_a_fault_do_not_hide_its_stall() {
             _ => (due.max(cold_start) + 2, true),
         });
         let fault = &explained(&[(3_000, 6_000)], &[frozen])[0];
-        assert_eq!(fault.recovered.as_ref().unwrap().at, 6_002 * MILLISECOND);
+        assert_eq!(fault.recovered.as_ref().unwrap().at, ms(6_002));
         assert!(!fault.had_no_outage());
     }
 }
@@ -257,7 +265,7 @@ fn a_partial_outage_counts_and_the_failures_that_the_file_allows_do_not() {
             ..crate::LoadPromises::default()
         });
         let fault = explained_in(timeline, &[(2_000, 3_000)], &[requests]).remove(0);
-        Some(fault.recovered?.at / MILLISECOND)
+        Some(in_ms(fault.recovered?.at))
     };
     let noisy = |due| (due + 2, due % 500 != 0 && third(due).1);
     let end = end_within(0.05, load(0, 10, noisy)).unwrap();
@@ -303,7 +311,7 @@ fn a_node_has_recovered_only_when_it_serves_again() {
             (due + 2, due % 1_500 != 0 || !(7_000..until).contains(&due))
         });
         for request in &mut requests {
-            request.node = Some((request.due / MILLISECOND / 500 % 3) as u16);
+            request.node = Some((in_ms(request.due) / 500 % 3) as u16);
         }
         requests
     };
@@ -380,7 +388,7 @@ fn a_write_is_served_only_if_it_is_acknowledged() {
 #[test]
 fn a_pause_in_the_load_is_no_sign_of_health() {
     let mut requests = load(0, 10, failing(7_100..7_900));
-    requests.retain(|request| !(500..7_000).contains(&(request.due / MILLISECOND)));
+    requests.retain(|request| !(500..7_000).contains(&in_ms(request.due)));
     assert_eq!(recovered(&[(1_000, 2_000)], &[requests]), [Some(7_902)]);
 }
 
@@ -391,7 +399,7 @@ fn memory_does_not_grow_with_the_number_of_requests() {
         let mut timeline = timeline(EIGHT_HOURS);
         let mut record = load(0, 10_000, failing(0..0))[0].record();
         for n in 0..EIGHT_HOURS * rate {
-            record.done.timing.sent = Some(n * 1_000 * MILLISECOND / rate);
+            record.done.timing.sent = Some(TrialTime(n * 1_000 * MILLISECOND / rate));
             timeline.add(Line::Request(&record));
         }
         timeline.loads[&0][&RequestGroup::Whole].len()
@@ -441,7 +449,7 @@ fn beside_a_kill(kind: &str, during: (u64, u64), outages: &[(u64, u64)]) -> (Vec
     let mut request = load(0, 10_000, failing(0..0))[0];
     request.step = Some(0);
     for due in (0..40_000).step_by(50) {
-        (request.due, request.end) = (due * MILLISECOND, (due + 2) * MILLISECOND);
+        (request.due, request.end) = (ms(due), ms(due + 2));
         request.served = !outages.iter().any(|(from, to)| (*from..*to).contains(&due));
         timeline.add(Line::Request(&request.record()));
     }
@@ -453,13 +461,12 @@ fn beside_a_kill(kind: &str, during: (u64, u64), outages: &[(u64, u64)]) -> (Vec
 #[test]
 fn an_outage_under_a_harmless_delay_is_one_row_and_belongs_to_the_kill() {
     let (rows, faults) = beside_a_kill("slow", (2_000, 30_000), &[(5_000, 15_050)]);
-    let at = |millis: u64| TrialTime(millis * MILLISECOND);
     let expected = Outage {
         groups: vec!["`a`".into(), "`a.read`".into()],
-        began: at(5_000),
-        last_failure: at(15_000),
-        recovered: Some(at(15_052)),
-        deadline: Some(at(11_000)),
+        began: ms(5_000),
+        last_failure: ms(15_000),
+        recovered: Some(ms(15_052)),
+        deadline: Some(ms(11_000)),
         failed: 201,
         served: 0,
         suspects: vec!["kill".into()],
@@ -468,7 +475,7 @@ fn an_outage_under_a_harmless_delay_is_one_row_and_belongs_to_the_kill() {
         text: "`a` served no request in the 9.0 s after `kill` had ended (during `slow`), beyond the deadline of 5.0 s".into(),
     };
     assert_eq!(rows, [expected]);
-    assert_eq!(faults[0].aftermath.deadline, Some(at(11_000).0));
+    assert_eq!(faults[0].aftermath.deadline, Some(ms(11_000)));
     assert!(!faults[0].had_no_outage() && faults[1].had_no_outage());
 }
 
@@ -527,7 +534,7 @@ fn a_cleared_fault_answers_for_an_outage_that_begins_later() {
         let (rows, faults) = beside_a_kill("partition", (2_000, 25_000), &[(5_000, 7_000), (25_000, until)]);
         assert_eq!((rows[0].lapse, rows[1].lapse), (lapse, None));
         assert_eq!(rows[0].suspects, ["partition"]);
-        assert_eq!(faults[0].recovered_by_load["a"], 7_002 * MILLISECOND);
+        assert_eq!(faults[0].recovered_by_load["a"], ms(7_002));
     }
     // The kill may have caused this one too, even if it ends with the other fault.
     for until in [26_000, 29_000] {
@@ -577,7 +584,7 @@ fn read_backs_have_the_error_budget_of_their_own_load() {
         for n in 0..30 {
             timeline.add(Line::ReadBack(&crate::ReadBack {
                 load: reader,
-                at: (10_000 + n) * MILLISECOND,
+                at: ms(10_000 + n),
                 server_errors: 1,
                 ..crate::ReadBack::default()
             }));
@@ -608,7 +615,7 @@ fn read_backs_that_keep_failing_prevent_a_pass_without_any_fault() {
         for n in 0..30 {
             timeline.add(Line::ReadBack(&crate::ReadBack {
                 n,
-                at: (10_000 + n) * MILLISECOND,
+                at: ms(10_000 + n),
                 server_errors,
                 ..crate::ReadBack::default()
             }));

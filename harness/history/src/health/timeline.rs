@@ -57,7 +57,7 @@ impl Request {
             return [Some(self), None];
         };
         let opening = Self {
-            end: TrialTime(op.intended.saturating_add(wait)),
+            end: op.intended + wait,
             fate: Fate::Served,
             ..self
         };
@@ -146,9 +146,9 @@ pub struct Timeline {
 impl Timeline {
     /// A timeline without requests.
     pub fn new(contract: Contract, promises: Promises) -> Self {
-        let planned_end = Some(promises.measure.to).filter(|end| *end != u64::MAX);
+        let planned_end = promises.measure.to.finite().unwrap_or(TrialTime::START);
         Self {
-            slot_length: SHORTEST_SLOT.max(planned_end.unwrap_or(0) / MAX_SLOTS),
+            slot_length: SHORTEST_SLOT.max(planned_end.nanos_since(TrialTime::START) / MAX_SLOTS),
             contract,
             promises,
             loads: BTreeMap::new(),
@@ -164,10 +164,9 @@ impl Timeline {
             Line::Request(record) => {
                 self.reads.add_request(record);
                 if let Some(sent) = record.done.timing.sent.filter(|_| record.done.session_expired) {
+                    let start = self.slot_start(sent);
                     let denials = self.excused_denials.entry(record.op.load).or_default();
-                    *denials
-                        .entry(TrialTime(sent - sent % self.slot_length))
-                        .or_default() += 1;
+                    *denials.entry(start).or_default() += 1;
                 }
                 let Some(request) = self.classify(record) else {
                     return;
@@ -244,21 +243,26 @@ impl Timeline {
             Fate::Failed
         };
         Some(Request {
-            sent: TrialTime(done.timing.sent.unwrap_or(op.intended)),
-            end: TrialTime(done.timing.done.or(done.timing.gave_up)?),
+            sent: done.timing.sent.unwrap_or(op.intended),
+            end: done.timing.done.or(done.timing.gave_up)?,
             fate,
         })
     }
 
+    /// When the slot that contains `sent` begins.
+    const fn slot_start(&self, sent: TrialTime) -> TrialTime {
+        TrialTime(sent.0 - sent.0 % self.slot_length)
+    }
+
     /// The slot for a request that was sent at `sent`. It is created if it does not exist.
     fn slot(&mut self, load: u16, group: RequestGroup, sent: TrialTime) -> &mut Slot {
+        let start = self.slot_start(sent);
         let slots = self.loads.entry(load).or_default().entry(group).or_default();
-        let start = TrialTime(sent.0 - sent.0 % self.slot_length);
         let index = slots.partition_point(|slot| slot.first_sent < start);
 
         if slots
             .get(index)
-            .is_none_or(|slot| slot.first_sent.0 - start.0 >= self.slot_length)
+            .is_none_or(|slot| slot.first_sent.nanos_since(start) >= self.slot_length)
         {
             let empty = Slot {
                 first_sent: sent,
@@ -282,8 +286,8 @@ fn plugin_request(row: Row) -> Option<Request> {
         End::Unanswered | End::Dropped | End::Undecided | End::Stopped => return None,
     };
     Some(Request {
-        sent: TrialTime(row.window_time.saturating_add(row.lag()?)),
-        end: TrialTime(row.window_time.saturating_add(row.waited().unwrap_or(0))),
+        sent: row.window_time + Duration::from_nanos(row.lag()?),
+        end: row.window_time + Duration::from_nanos(row.waited().unwrap_or(0)),
         fate,
     })
 }

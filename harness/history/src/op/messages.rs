@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::TrialTime;
+
 /// What a request of a sender or a listener records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Messages {
@@ -16,7 +18,7 @@ pub struct Messages {
     pub is_answered: bool,
     /// The messages that arrived there since the last request, and when.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub heard: Vec<(u32, u64)>,
+    pub heard: Vec<(u32, TrialTime)>,
     /// Whether more arrived than were noted.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_cut: bool,

@@ -3,9 +3,14 @@
 //! It writes the same bytes and reads the same values as `stored.rs`, without serde and without allocating. Any other request,
 //! and any line that is spelled differently, takes the general path.
 
+use std::time::Duration;
+
+use tally_base::nanos;
+
 use super::{Completion, Op, Outcome, RequestRecord, Timing};
 use crate::iteration::{Ending, Iteration};
 use crate::status::{Code, Status};
+use crate::time::TrialTime;
 
 /// The stored outcome and status of a successful gRPC call.
 const GRPC_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
@@ -99,14 +104,14 @@ impl RequestRecord {
         }
         line.extend_from_slice(br#","request":""#);
         line.extend_from_slice(op.function.as_bytes());
-        write_field(line, br#"","intended":"#, op.intended);
-        write_field(line, br#","sent":"#, done.timing.sent.unwrap_or_default());
+        write_field(line, br#"","intended":"#, op.intended.0);
+        write_field(line, br#","sent":"#, done.timing.sent.unwrap_or_default().0);
         write_field(
             line,
             br#","first_byte":"#,
-            done.timing.first_byte.unwrap_or_default(),
+            done.timing.first_byte.unwrap_or_default().0,
         );
-        write_field(line, br#","done":"#, done.timing.done.unwrap_or_default());
+        write_field(line, br#","done":"#, done.timing.done.unwrap_or_default().0);
 
         match done.status {
             Some(Status::Http(status)) => write_field(line, br#","fate":"ok","status":"#, status.into()),
@@ -123,8 +128,8 @@ impl RequestRecord {
 
         if let Some(iteration) = &done.iteration {
             write_field(line, br#","iteration":{"user":"#, iteration.user.into());
-            write_field(line, br#","began":"#, iteration.began);
-            write_field(line, br#","took":"#, iteration.took);
+            write_field(line, br#","began":"#, iteration.began.0);
+            write_field(line, br#","took":"#, nanos(iteration.took));
             line.push(b'}');
         }
         if done.needs_read_back {
@@ -141,7 +146,7 @@ pub(crate) struct PlainReader(RequestRecord);
 impl Default for PlainReader {
     fn default() -> Self {
         Self(RequestRecord {
-            op: Op::new(0, 0, String::new(), 0),
+            op: Op::new(0, 0, String::new(), TrialTime::START),
             done: Completion::new(Outcome::Ok, None, Timing::default()),
         })
     }
@@ -170,10 +175,10 @@ impl PlainReader {
         }
         *rest = &rest[op.function.len()..];
 
-        op.intended = take_field(rest, br#"","intended":"#)?;
-        done.timing.sent = Some(take_field(rest, br#","sent":"#)?);
-        done.timing.first_byte = Some(take_field(rest, br#","first_byte":"#)?);
-        done.timing.done = Some(take_field(rest, br#","done":"#)?);
+        op.intended = TrialTime(take_field(rest, br#"","intended":"#)?);
+        done.timing.sent = Some(TrialTime(take_field(rest, br#","sent":"#)?));
+        done.timing.first_byte = Some(TrialTime(take_field(rest, br#","first_byte":"#)?));
+        done.timing.done = Some(TrialTime(take_field(rest, br#","done":"#)?));
         done.status = Some(take_status(rest)?);
         done.attempts = take_field(rest, br#","attempts":"#)?.try_into().ok()?;
         done.bytes_sent = take_optional(rest, br#","tx":"#).unwrap_or(0);
@@ -183,8 +188,8 @@ impl PlainReader {
         if let Some(user) = take_optional(rest, br#","iteration":{"user":"#) {
             done.iteration = Some(Iteration {
                 user,
-                began: take_field(rest, br#","began":"#)?,
-                took: take_field(rest, br#","took":"#)?,
+                began: TrialTime(take_field(rest, br#","began":"#)?),
+                took: Duration::from_nanos(take_field(rest, br#","took":"#)?),
                 ending: Ending::Completed,
             });
             *rest = rest.strip_prefix(b"}")?;
@@ -256,9 +261,9 @@ mod tests {
     /// Plain requests, and those that differ from one in a single field.
     fn records() -> impl Strategy<Value = RequestRecord> {
         let number = || (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift);
-        let time = || weighted(0.95, number());
+        let time = || weighted(0.95, number().prop_map(TrialTime));
         let function = prop_oneof!["GET /a?b?", "[ -~\u{e9}\n\x7f]{0,6}"];
-        let op = (number(), any::<u16>(), function, number());
+        let op = (number(), any::<u16>(), function, number().prop_map(TrialTime));
         let done = (time(), time(), time(), 0..500_u16, any::<u32>(), any::<bool>());
         (op, done, 0..36).prop_map(|((id, load, function, intended), done, change)| {
             let (sent, first_byte, end, status, attempts, needs_read_back) = done;
@@ -279,7 +284,7 @@ mod tests {
                 0 => done.outcome = Outcome::Unknown,
                 1 => done.cause = Some(Cause::Check),
                 2 => done.reason = Some(text()),
-                3 => done.timing.gave_up = Some(1),
+                3 => done.timing.gave_up = Some(TrialTime(1)),
                 4 => done.code = Some(text()),
                 5 => done.resent = 1,
                 6 => done.may_repeat = true,
@@ -318,7 +323,7 @@ mod tests {
                     done.iteration = Some(Iteration {
                         user: attempts,
                         began: intended,
-                        took: id,
+                        took: Duration::from_nanos(id),
                         ending,
                     });
                 }

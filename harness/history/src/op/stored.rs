@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
 use crate::status::{Code, Meaning, Status};
+use crate::time::TrialTime;
 
 #[derive(Serialize, Deserialize)]
 struct Stored<'a> {
@@ -24,19 +25,19 @@ struct Stored<'a> {
     /// The request as in the experiment, with placeholders.
     request: Cow<'a, str>,
     /// When it was due.
-    intended: u64,
+    intended: TrialTime,
     /// When its first attempt began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    sent: Option<u64>,
+    sent: Option<TrialTime>,
     /// When the first byte of the response arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    first_byte: Option<u64>,
+    first_byte: Option<TrialTime>,
     /// When the response was complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    done: Option<u64>,
+    done: Option<TrialTime>,
     /// When Tally stopped waiting for a response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    gave_up: Option<u64>,
+    gave_up: Option<TrialTime>,
     /// Its outcome.
     fate: Outcome,
     /// Why it did not succeed.

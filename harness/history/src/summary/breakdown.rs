@@ -1,6 +1,7 @@
 //! The results of a service by load, endpoint and node.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -97,9 +98,13 @@ pub struct Group {
     pub request: String,
     /// What became of the requests.
     pub counts: Counts,
-    /// For a load that was done before the window ended, and for its steps: for how many nanoseconds of the window it ran.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub length: Option<u64>,
+    /// For a load that was done before the window ended, and for its steps: for how much of the window it ran.
+    #[serde(
+        default,
+        with = "crate::time::nanoseconds::option",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub length: Option<Duration>,
     /// Requests sent per second.
     pub rate: f64,
     /// The latency of the successful ones.

@@ -7,17 +7,18 @@
 mod pods;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use self::pods::Pods;
 use super::status::{demand, messages};
-use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine, trial_time};
+use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine};
 use crate::scaling::{Reaction, Scaling, reversals};
 use crate::summary::{Second, Summary};
+use crate::time::TrialTime;
 use crate::window::Window;
 
-const SECOND: u64 = 1_000_000_000;
 /// Load has risen if it is this many times what it was before.
 const LOAD_RISE_FACTOR: f64 = 1.3;
 /// Latency is out of bounds when it exceeds this multiple of the median of the preceding seconds.
@@ -25,9 +26,9 @@ const SLOW_LATENCY_FACTOR: u64 = 2;
 /// Latency has recovered after this many consecutive seconds within its bound.
 const RECOVERY_SECONDS: usize = 3;
 /// How long after a decision the autoscaler may write the status that explains it.
-const STATUS_DELAY: u64 = 2 * SECOND;
+const STATUS_DELAY: Duration = Duration::from_secs(2);
 /// How long a change may take to reach an autoscaler: a metrics scrape and a sync, with room to spare.
-const METRIC_DELAY: u64 = 60 * SECOND;
+const METRIC_DELAY: Duration = Duration::from_secs(60);
 
 /// The stages of a reaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -91,13 +92,14 @@ pub struct WorkloadRise {
     pub from: u32,
     /// The most pods requested afterwards; equal to `from` if there was no scale-up.
     pub to: u32,
-    /// When each of the first eight [`WorkloadStage`]s was reached, in nanoseconds since the trial began; none if it was not seen.
-    pub stages: [Option<u64>; 8],
+    /// When each of the first eight [`WorkloadStage`]s was reached; none if it was not seen.
+    pub stages: [Option<TrialTime>; 8],
     /// When [`WorkloadStage::ImageThere`] was reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub image_there: Option<u64>,
-    /// How old the metric was when it was seen, in nanoseconds; none if unknown.
-    pub metric_age: Option<u64>,
+    pub image_there: Option<TrialTime>,
+    /// How old the metric was when it was seen; none if unknown.
+    #[serde(default, with = "crate::time::nanoseconds::option")]
+    pub metric_age: Option<Duration>,
     /// The latency bound for a second's p99, in nanoseconds; none if there were no responses before the rise.
     pub bound: Option<u64>,
     /// Whether latency exceeded the bound, other than during a fault.
@@ -113,7 +115,7 @@ pub struct WorkloadRise {
 
 impl WorkloadRise {
     /// When `stage` was reached.
-    pub const fn at(&self, stage: WorkloadStage) -> Option<u64> {
+    pub const fn at(&self, stage: WorkloadStage) -> Option<TrialTime> {
         match stage {
             WorkloadStage::ImageThere => self.image_there,
             _ => self.stages[stage as usize],
@@ -121,11 +123,16 @@ impl WorkloadRise {
     }
 
     /// The time of the earliest stage that was seen.
-    pub fn begin(&self) -> u64 {
-        self.stages.iter().flatten().min().copied().unwrap_or(0)
+    pub fn begin(&self) -> TrialTime {
+        self.stages
+            .iter()
+            .flatten()
+            .min()
+            .copied()
+            .unwrap_or(TrialTime::START)
     }
 
-    const fn set_stage(&mut self, stage: WorkloadStage, at: Option<u64>) {
+    const fn set_stage(&mut self, stage: WorkloadStage, at: Option<TrialTime>) {
         match stage {
             WorkloadStage::ImageThere => self.image_there = at,
             _ => self.stages[stage as usize] = at,
@@ -150,9 +157,8 @@ pub struct WorkloadSummary {
     pub changed: bool,
     /// The rises in load, in the order in which they began.
     pub rises: Vec<WorkloadRise>,
-    /// Each change of the pod counts: nanoseconds since the trial began, and the desired, existing and ready pods. The first is
-    /// at 0.
-    pub sizes: Vec<(u64, [u32; 3])>,
+    /// Each change of the pod counts: its time, and the desired, existing and ready pods. The first is at the start.
+    pub sizes: Vec<(TrialTime, [u32; 3])>,
     /// The number of existing pods, integrated over time in seconds.
     pub pod_seconds: f64,
     /// How often the desired number of pods changed direction.
@@ -167,18 +173,18 @@ pub struct WorkloadSummary {
     /// The distinct reasons why the autoscaler could not read its metric.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub metric_errors: BTreeSet<String>,
-    /// At readings of the metric: nanoseconds since the trial began, and the pods that would keep it at its target.
+    /// At readings of the metric: the time, and the pods that would keep it at its target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub demand: Vec<(u64, f64)>,
+    pub demand: Vec<(TrialTime, f64)>,
 }
 
 impl WorkloadSummary {
     /// The data for the scaling metrics of the trial that `summary` describes.
     pub fn scaling(&self, summary: &Summary) -> Scaling {
-        self.scaling_until(summary.seconds.len() as u64 * SECOND)
+        self.scaling_until(TrialTime::from_secs(summary.seconds.len() as u64))
     }
 
-    pub(crate) fn scaling_until(&self, end: u64) -> Scaling {
+    pub(crate) fn scaling_until(&self, end: TrialTime) -> Scaling {
         let reaction = |rise: &WorkloadRise| Reaction {
             begin: rise.begin(),
             rise: rise.at(WorkloadStage::LoadRises),
@@ -199,7 +205,7 @@ impl WorkloadSummary {
             reactions: self.rises.iter().map(reaction).collect(),
             pods: existing_pods.collect(),
             reversals: Some(reversals(desired_pods)),
-            end: end.max(SECOND),
+            end: end.max(TrialTime::from_secs(1)),
         }
     }
 
@@ -219,7 +225,7 @@ impl WorkloadSummary {
             summary.server.clone_from(server);
         }
 
-        let end = (seconds.len() as u64).max(1) * SECOND;
+        let end = TrialTime::from_secs((seconds.len() as u64).max(1));
         let pods = Pods::of(lines);
         let mut rules = lines.iter().filter_map(|line| match &line.fact {
             WorkloadFact::Rule { name, spec } => Some((name, spec)),
@@ -242,15 +248,15 @@ impl WorkloadSummary {
         summary.rises = find_rises(&summary.sizes, seconds);
 
         // Backwards, because each rise needs to know when the next one begins.
-        let mut next_rise = u64::MAX;
+        let mut next_rise = TrialTime::NEVER;
         for rise in summary.rises.iter_mut().rev() {
             record_metric_seen(rise, lines);
             pods.fill_stages(rise, faults);
             rise.decision_after_fault = rise.at(WorkloadStage::Decision).is_some_and(|decision| {
                 let earliest_cause = rise
                     .at(WorkloadStage::LoadRises)
-                    .unwrap_or(decision.saturating_sub(METRIC_DELAY));
-                overlaps(faults, earliest_cause, decision + 1)
+                    .unwrap_or(decision - METRIC_DELAY);
+                overlaps(faults, earliest_cause, decision.next())
             });
             record_latency_recovery(rise, seconds, faults, next_rise);
             next_rise = rise.begin();
@@ -259,14 +265,14 @@ impl WorkloadSummary {
     }
 }
 
-/// The size changes within the trial; the size from before the trial is dated 0.
-fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
-    let mut sizes: Vec<(u64, [u32; 3])> = Vec::new();
+/// The size changes within the trial; the size from before the trial is dated to its start.
+fn sizes(lines: &[WorkloadLine], end: TrialTime) -> Vec<(TrialTime, [u32; 3])> {
+    let mut sizes: Vec<(TrialTime, [u32; 3])> = Vec::new();
     for line in lines {
         let WorkloadFact::Size { wanted, there, ready } = line.fact else {
             continue;
         };
-        let at = trial_time(line.at);
+        let at = line.time();
         let size = [wanted, there, ready];
         if at >= end {
             continue;
@@ -277,16 +283,16 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
         }
     }
     if let Some((first_at, _)) = sizes.first_mut() {
-        *first_at = 0;
+        *first_at = TrialTime::START;
     }
     sizes
 }
 
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
-fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
+fn find_rises(sizes: &[(TrialTime, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut rises: Vec<WorkloadRise> = Vec::new();
     let mut is_scaling_up = false;
-    let mut last_scale_down = 0;
+    let mut last_scale_down = TrialTime::START;
     for pair in sizes.windows(2) {
         let (_, [desired_before, ..]) = pair[0];
         let (at, [desired_after, ..]) = pair[1];
@@ -315,7 +321,7 @@ fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise
     }
 
     if rises.is_empty()
-        && let Some(at) = load_rise_time(seconds, 0, u64::MAX)
+        && let Some(at) = load_rise_time(seconds, TrialTime::START, TrialTime::NEVER)
     {
         let pods = sizes.first().map_or(0, |(_, [wanted, ..])| *wanted);
         let mut rise = WorkloadRise {
@@ -331,12 +337,12 @@ fn find_rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise
 
 /// The first second between `from` and `to` whose request count exceeds the midpoint of the lowest and highest level in that
 /// range.
-fn load_rise_time(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
-    let inside = |second: &&Second| (from..=to).contains(&(second.second * SECOND));
-    let offered_by_time: Vec<(u64, f64)> = seconds
+fn load_rise_time(seconds: &[Second], from: TrialTime, to: TrialTime) -> Option<TrialTime> {
+    let inside = |second: &&Second| (from..=to).contains(&TrialTime::from_secs(second.second));
+    let offered_by_time: Vec<(TrialTime, f64)> = seconds
         .iter()
         .filter(inside)
-        .map(|second| (second.second * SECOND, second.offered as f64))
+        .map(|second| (TrialTime::from_secs(second.second), second.offered as f64))
         .collect();
     // Random arrivals vary from second to second, so a level is the mean of three seconds.
     let levels: Vec<f64> = offered_by_time
@@ -358,16 +364,17 @@ fn load_rise_time(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
 /// Records when the autoscaler first saw a metric above its target.
 fn record_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
     let decision = rise.at(WorkloadStage::Decision);
-    let from = rise.at(WorkloadStage::LoadRises).or(decision).unwrap_or(0);
-    let until = decision.map_or(u64::MAX, |at| at + STATUS_DELAY);
+    let from = rise
+        .at(WorkloadStage::LoadRises)
+        .or(decision)
+        .unwrap_or(TrialTime::START);
+    let until = decision.map_or(TrialTime::NEVER, |at| at + STATUS_DELAY);
     let seen = lines.iter().find_map(|line| match &line.fact {
         WorkloadFact::Status {
             pressure: Some(pressure),
             age,
             ..
-        } if *pressure > 1.0 && (from..=until).contains(&trial_time(line.at)) => {
-            Some((trial_time(line.at), *age))
-        }
+        } if *pressure > 1.0 && (from..=until).contains(&line.time()) => Some((line.time(), *age)),
         _ => None,
     });
     let Some((at, age)) = seen else { return };
@@ -380,7 +387,7 @@ fn record_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
 }
 
 /// Whether any fault was active between `from` and `to`.
-fn overlaps(faults: &[Window], from: u64, to: u64) -> bool {
+fn overlaps(faults: &[Window], from: TrialTime, to: TrialTime) -> bool {
     faults.iter().any(|fault| fault.from < to && from < fault.to)
 }
 
@@ -389,7 +396,13 @@ fn latency_bound(seconds: &[Second], faults: &[Window], rise_second: u64) -> Opt
     let mut earlier_p99s: Vec<u64> = seconds
         .iter()
         .filter(|second| second.second < rise_second && second.answered > 0)
-        .filter(|second| !overlaps(faults, second.second * SECOND, (second.second + 1) * SECOND))
+        .filter(|second| {
+            !overlaps(
+                faults,
+                TrialTime::from_secs(second.second),
+                TrialTime::from_secs(second.second + 1),
+            )
+        })
         .map(|second| second.p99)
         .collect();
     earlier_p99s.sort_unstable();
@@ -419,9 +432,20 @@ fn classify_seconds(seconds: &[Second], rise_second: u64, bound: u64) -> Vec<(u6
 
 /// Records whether the rise pushed latency over its bound, and when latency recovered. A slowdown that begins with a
 /// fault, or at or after `next_rise`, is not attributed to this rise.
-fn record_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
-    let has_fault = |first: u64, last: u64| overlaps(faults, first * SECOND, (last + 1) * SECOND);
-    let rise_second = rise.begin() / SECOND;
+fn record_latency_recovery(
+    rise: &mut WorkloadRise,
+    seconds: &[Second],
+    faults: &[Window],
+    next_rise: TrialTime,
+) {
+    let has_fault = |first: u64, last: u64| {
+        overlaps(
+            faults,
+            TrialTime::from_secs(first),
+            TrialTime::from_secs(last + 1),
+        )
+    };
+    let rise_second = rise.begin().second();
     let Some(bound) = latency_bound(seconds, faults, rise_second) else {
         return;
     };
@@ -433,7 +457,7 @@ fn record_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: 
     while let Some(start) = rest.iter().position(|(_, calm)| !calm) {
         rest = &rest[start..];
         let (first_slow_second, _) = rest[0];
-        if first_slow_second * SECOND >= next_rise {
+        if TrialTime::from_secs(first_slow_second) >= next_rise {
             return;
         }
         let slow_seconds = rest
@@ -454,14 +478,14 @@ fn record_latency_recovery(rise: &mut WorkloadRise, seconds: &[Second], faults: 
             };
             rise.set_stage(
                 WorkloadStage::LatencyBack,
-                recovered_second.map(|second| second * SECOND),
+                recovered_second.map(TrialTime::from_secs),
             );
             return;
         }
         // Once a new pod is ready with latency still in bounds, the rise is known to have been harmless.
         rise.latency_masked |= rise
             .at(WorkloadStage::Ready)
-            .is_none_or(|ready| first_slow_second * SECOND < ready);
+            .is_none_or(|ready| TrialTime::from_secs(first_slow_second) < ready);
         rest = &rest[slow_seconds.unwrap_or(rest.len())..];
     }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{HpaCondition, WorkloadFact, WorkloadLine, trial_time};
+use super::{HpaCondition, WorkloadFact, WorkloadLine};
+use crate::time::TrialTime;
 
 /// The distinct messages of the conditions that `is_wanted` selects.
 pub(super) fn messages(
@@ -20,7 +21,7 @@ pub(super) fn messages(
 /// The ready pods times the ratio of metric to target, at each reading: the HPA's own formula, before rounding and bounds.
 ///
 /// A reading is left out if the ready pods changed since the previous reading, because it may describe the old pods.
-pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
+pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(TrialTime, f64)> {
     let mut ready_pods: Option<u32> = None;
     let mut changed_since_reading = false;
     let mut demand = Vec::new();
@@ -35,7 +36,7 @@ pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
                 ..
             } => {
                 if !changed_since_reading && let Some(ready_pods) = ready_pods {
-                    demand.push((trial_time(line.at), pressure * f64::from(ready_pods)));
+                    demand.push((line.time(), pressure * f64::from(ready_pods)));
                 }
                 changed_since_reading = false;
             }

@@ -11,7 +11,7 @@ use serde_json::json;
 use tally_base::nanos;
 use tally_consistency::{Call, Reply};
 use tally_core::Context;
-use tally_history::{RequestRecord, doubtful_replies};
+use tally_history::{RequestRecord, TrialTime, doubtful_replies};
 use tally_trial::TrialError;
 
 use super::{Attempt, ModelLoad, spread_nodes};
@@ -243,7 +243,7 @@ fn read_keys(
     // The missing elements have had their time, so a read sent after the deadline is final.
     overdue.retain(|call| {
         (latest_attempts.get(&call.key))
-            .is_some_and(|attempt| attempt.record.done.timing.sent >= Some(deadline))
+            .is_some_and(|attempt| attempt.record.done.timing.sent >= Some(TrialTime(deadline)))
     });
     records.extend(mark_overdue(
         model,

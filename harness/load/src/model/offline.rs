@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tally_clients::Script;
 use tally_config::{Experiment, Plan, Service, Share};
-use tally_history::{Line, RequestRecord, Timeline};
+use tally_history::{Line, RequestRecord, Timeline, TrialTime};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
@@ -73,10 +73,10 @@ pub fn run_models(
         send(&requests);
 
         let mut interval_start = reader.transport.now();
-        let overdue_at = overdue_from(plan, reader.faults, recovery_limit, interval_start);
-        let give_up_at = overdue_at.saturating_add(tally_history::LONGEST_PROOF_TIME);
+        let overdue_at = overdue_from(plan, reader.faults, recovery_limit, TrialTime(interval_start));
+        let give_up_at = (overdue_at + tally_history::LONGEST_PROOF_TIME).0;
         let open_loads =
-            |now: u64| lock_timeline().undecided_loads(reader.faults, now.saturating_sub(overdue_at));
+            |now: u64| lock_timeline().undecided_loads(reader.faults, TrialTime(now).since(overdue_at));
         while interval_start < give_up_at && open_loads(interval_start).contains(&model.load) {
             let overtime = Overtime::new(
                 plan,

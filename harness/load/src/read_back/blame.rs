@@ -67,22 +67,30 @@ pub(super) fn describe_timing(write: AckedWrite, suspects: &[&FaultRecord]) -> S
 
 /// When a fault took effect.
 fn begin(fault: &FaultRecord) -> u64 {
-    fault.effective.as_ref().map_or(fault.planned, |effect| effect.at)
+    fault
+        .effective
+        .as_ref()
+        .map_or(fault.planned, |effect| effect.at)
+        .0
 }
 
 pub(super) fn end(fault: &FaultRecord) -> u64 {
-    let planned = fault.planned + fault.duration;
-    fault.healed.as_ref().map_or(planned, |healed| healed.at)
+    fault
+        .healed
+        .as_ref()
+        .map_or(fault.planned_end(), |healed| healed.at)
+        .0
 }
 
 #[cfg(test)]
 mod tests {
-    use tally_history::Effect;
+    use tally_history::{Effect, TrialTime};
 
     use super::*;
     use crate::requests::RequestPosition;
 
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {
+        let (from, to) = (TrialTime(from), TrialTime(to));
         let effect = |at| {
             Some(Effect {
                 at,
@@ -92,7 +100,7 @@ mod tests {
         FaultRecord {
             effective: effect(from),
             healed: effect(to),
-            ..FaultRecord::planned(name, "kill", "service", from, to - from)
+            ..FaultRecord::planned(name, "kill", "service", from, to.since(from))
         }
     }
 

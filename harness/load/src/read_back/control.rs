@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use tally_clients::Exchange;
-use tally_history::{Found, ReadBack, Transcript};
+use tally_history::{Found, ReadBack, Transcript, TrialTime};
 use tally_request::{Cell, Name, Values};
 use tally_trial::TrialError;
 
@@ -85,7 +85,7 @@ impl Reader<'_> {
         })?;
 
         let record = ReadBack {
-            at: self.transport.now(),
+            at: TrialTime(self.transport.now()),
             ..record
         };
         self.recorder.writer.write(|writer| writer.read_back(record));
@@ -208,7 +208,7 @@ impl Reader<'_> {
             _ => format!("`{}`: {why}", check.name),
         };
         record.found = found;
-        record.sent = exchange.sent.sent_ns;
+        record.sent = exchange.sent.sent_ns.map(TrialTime);
         record.transcript = Some(Transcript { request, response });
         (record, empty.map_or(EmptyReply::Kept, EmptyReply::Missing))
     }

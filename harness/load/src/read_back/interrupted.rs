@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use tally_clients::{Exchange, Failure};
-use tally_history::{Found, ReadBack, Transcript};
+use tally_history::{Found, ReadBack, Transcript, TrialTime};
 use tally_request::Values;
 use tally_trial::TrialError;
 
@@ -51,10 +51,10 @@ impl Reader<'_> {
         let loads = self.loads;
         let request = &pass.check.request;
         let total = unsettled.len();
-        let mut last_conclusive_at = self.transport.now();
+        let mut last_conclusive_at = TrialTime(self.transport.now());
         let has_timed_out = Cell::new(false);
         let settled_count = Cell::new(0);
-        let deadline = last_conclusive_at + pass.check.within.as_nanos() as u64;
+        let deadline = last_conclusive_at + pass.check.within;
         let report_progress = || (pass.progress)(settled_count.get(), total);
         let mut inconclusive_reads = BTreeMap::new();
 
@@ -77,7 +77,7 @@ impl Reader<'_> {
 
                     let is_settled = if record.found == Found::Unknown {
                         has_timed_out
-                            .set(self.transport.now() >= last_conclusive_at + pass.timeout.as_nanos() as u64);
+                            .set(TrialTime(self.transport.now()) >= last_conclusive_at + pass.timeout);
                         has_timed_out.get()
                     } else {
                         last_conclusive_at = record.at;
@@ -105,7 +105,7 @@ impl Reader<'_> {
             Ok(if unsettled.is_empty() || has_timed_out.get() {
                 Round::Done
             } else {
-                Round::Wait { deadline }
+                Round::Wait { deadline: deadline.0 }
             })
         })
     }
@@ -125,8 +125,8 @@ impl Reader<'_> {
                 n: position.n.into(),
                 load: position.load,
                 check: pass.check_index,
-                sent: exchange.sent.sent_ns,
-                at: exchange.sent.last_byte_ns,
+                sent: exchange.sent.sent_ns.map(TrialTime),
+                at: TrialTime(exchange.sent.last_byte_ns),
                 found: finding,
                 interrupted: true,
                 ..ReadBack::default()

@@ -4,7 +4,7 @@
 //! writes go to the item that it reads.
 
 use tally_clients::Exchange;
-use tally_history::{Found, ReadBack, Transcript};
+use tally_history::{Found, ReadBack, Transcript, TrialTime};
 
 use super::confirm::Proof;
 use super::judge::Judgement;
@@ -70,7 +70,7 @@ impl Reader<'_> {
             load: write.position.load,
             check: pass.check_index,
             node: pass.pace.node,
-            at: exchange.sent.last_byte_ns,
+            at: TrialTime(exchange.sent.last_byte_ns),
             found,
             outage: if found == Found::Unknown && !leads_elsewhere(pass, subject, exchange) {
                 outage(&check.request, exchange)
@@ -89,7 +89,7 @@ impl Reader<'_> {
             ..ReadBack::default()
         };
         if found != Found::Kept || write.first_missed_at.is_some() {
-            line.sent = sent;
+            line.sent = sent.map(TrialTime);
             line.transcript = Some(Transcript {
                 request: as_requested.with_values(self.loads, self.recorder, check, |values| {
                     check.request.transcript(values)

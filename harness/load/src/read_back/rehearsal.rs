@@ -17,6 +17,7 @@ use tally_clients::Exchange;
 use tally_config::{Effect, REHEARSED_ITERATIONS, REHEARSED_REQUESTS};
 use tally_history::{
     Cause, Change, Completion, Doubt, ExtraRequest, Found, Op, Outcome, Purpose, RequestRecord, Timing,
+    TrialTime,
 };
 use tally_request::Values;
 use tally_trial::TrialError;
@@ -232,7 +233,7 @@ impl Reader<'_> {
             Some(status) if !status.leaves_existence_unknown() => Outcome::Ok,
             _ => Outcome::Unknown,
         };
-        let op = Op::new(position.n.into(), position.load, &check.line, 0);
+        let op = Op::new(position.n.into(), position.load, &check.line, TrialTime::START);
         let done = Completion::new(outcome, status, Timing::default());
         self.record_extra(position, RequestRecord { op, done });
     }
@@ -241,7 +242,7 @@ impl Reader<'_> {
     fn record_extra(&self, position: RequestPosition, mut request: RequestRecord) {
         // Before the load, the trial's clock stands at zero.
         request.op.id = position.n.into();
-        request.op.intended = self.cx.now();
+        request.op.intended = TrialTime(self.cx.now());
         request.done.timing = Timing::default();
         request.done.needs_read_back = false;
         let extra = ExtraRequest {

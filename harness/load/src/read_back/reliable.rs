@@ -8,7 +8,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_history::{DEFAULT_ERROR_BUDGET, Found, ReadBack, Transcript};
+use tally_history::{DEFAULT_ERROR_BUDGET, Found, ReadBack, Transcript, TrialTime};
 use tally_trial::TrialError;
 
 use super::evidence::Evidence;
@@ -162,7 +162,7 @@ impl Reader<'_> {
             n: u64::from(position.n),
             load: pass.load,
             check: pass.check_index,
-            at: self.transport.now(),
+            at: TrialTime(self.transport.now()),
             found: if failed.count > 0 {
                 Found::Unknown
             } else {

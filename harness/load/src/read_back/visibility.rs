@@ -11,7 +11,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tally_base::nanos;
-use tally_history::{Found, SampledWrite, VISIBILITY};
+use tally_history::{Found, SampledWrite, TrialTime, VISIBILITY};
 use tally_trial::TrialError;
 
 use super::evidence::Evidence;
@@ -51,7 +51,7 @@ impl Open {
     /// By what factor its age exceeds the one at which it is to be read. The first read is due at `first_age`.
     fn urgency(&self, now: u64, first_age: u64) -> f64 {
         let due = (self.read_after).map_or(first_age, |age| age + (age / STEPS_PER_AGE).max(MIN_STEP));
-        now.saturating_sub(self.sample.acked) as f64 / due.max(1) as f64
+        now.saturating_sub(self.sample.acked.0) as f64 / due.max(1) as f64
     }
 }
 
@@ -108,10 +108,9 @@ impl Reader<'_> {
             let now = self.transport.now();
             let is_over = |open: &mut Open| {
                 let within = self.loads.load(open.sample.load).read_backs[open.check].within;
-                let deadline = open.sample.acked.max(self.last_fault_end().unwrap_or(0)) + nanos(within);
-                let was_read_in_time = open
-                    .read_after
-                    .is_some_and(|age| open.sample.acked + age >= deadline);
+                let acked = open.sample.acked.0;
+                let deadline = acked.max(self.last_fault_end().unwrap_or(0)) + nanos(within);
+                let was_read_in_time = open.read_after.is_some_and(|age| acked + age >= deadline);
                 was_read_in_time
                     || (now > deadline && !self.can_be_read(open.write))
                     || self.cx.is_cancelled()
@@ -119,7 +118,7 @@ impl Reader<'_> {
             for Open { mut sample, .. } in state.open.extract_if(.., is_over).collect::<Vec<_>>() {
                 // A session that has expired hides a write too.
                 if self.loads.load(sample.load).has_login() {
-                    sample.missed_after = 0;
+                    sample.missed_after = Duration::ZERO;
                 }
                 self.record_sample(sample);
             }
@@ -150,7 +149,7 @@ impl Reader<'_> {
                 of_load.next_pick = acked + interval / 2 + random.random_range(0..interval);
                 let sample = SampledWrite {
                     load,
-                    acked,
+                    acked: TrialTime(acked),
                     stands_for: std::mem::take(&mut of_load.unsampled),
                     ..SampledWrite::default()
                 };
@@ -194,7 +193,7 @@ impl Reader<'_> {
             });
         };
         let acked = open.sample.acked;
-        open.read_after = Some(now.saturating_sub(acked));
+        open.read_after = Some(TrialTime(now).nanos_since(acked));
         let mut is_replaced = false;
         let mut on_response = |exchange: &tally_clients::Exchange| {
             let subject = self.subject(check, pending.write);
@@ -205,9 +204,9 @@ impl Reader<'_> {
             if found == Found::Kept {
                 (open.check, open.read_after) = (open.check + 1, None);
                 open.sample.found_after =
-                    (open.check == checks.len()).then(|| exchange.sent.last_byte_ns.saturating_sub(acked));
+                    (open.check == checks.len()).then(|| TrialTime(exchange.sent.last_byte_ns).since(acked));
             } else if found.is_miss() && familiar::strange_field(check, exchange).is_none() {
-                open.sample.missed_after = exchange.sent.sent_ns.unwrap_or(0).saturating_sub(acked);
+                open.sample.missed_after = TrialTime(exchange.sent.sent_ns.unwrap_or(0)).since(acked);
             }
         };
         let pace = Pace {
@@ -225,7 +224,7 @@ impl Reader<'_> {
         } else if state.open[index].sample.found_after.is_some() {
             let sample = state.open.swap_remove(index).sample;
             let delays = &mut state.loads.entry(sample.load).or_default().delays;
-            delays.push_front(sample.missed_after);
+            delays.push_front(nanos(sample.missed_after));
             delays.truncate(RECENT_DELAYS);
             self.record_sample(sample);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tally_config::{Experiment, Scenario, Service};
-use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
+use tally_history::{LoadContract, ModelContract, ReadBackContract, TrialTime, group_sample};
 use tally_workloads::Span;
 
 use super::{checks, tolerances, websockets};
@@ -53,16 +53,15 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
                 .filter(|step| !optional_steps.contains(step))
                 .collect(),
             optional_steps,
-            end: iterations.is_none().then(|| load.pattern.end(span)),
+            end: iterations.is_none().then(|| TrialTime(load.pattern.end(span))),
             checks: checks::of_load(&load.name, spec, service),
             tolerances: tolerances::of_load(&load.name, spec, service),
             metrics: metrics.into_iter().collect(),
             has_checks,
             model: spec.model.as_ref().map(|model_spec| ModelContract {
                 model: model_spec.model,
-                deadline: tally_base::nanos(
-                    service.connection.deadline() + service.late_grace(model_spec, experiment.phases.drain),
-                ),
+                deadline: service.connection.deadline()
+                    + service.late_grace(model_spec, experiment.phases.drain),
             }),
             reads_keys: false,
             listening: (spec

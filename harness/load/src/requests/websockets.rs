@@ -120,7 +120,7 @@ pub(super) fn contract(listener: &Listener, experiment: &Experiment, service: &S
             loses_none: listener.delivery.loses_none,
             duplicates_none: listener.delivery.duplicates_none,
             fifo: listener.fifo,
-            within: tally_base::nanos(listener.within),
+            within: listener.within,
         })
     })
 }

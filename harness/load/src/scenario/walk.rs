@@ -8,7 +8,7 @@ use tally_base::nanos;
 use tally_clients::{Exchange, Hop, Response, Script, StreamEnd, WebSocket};
 use tally_config::{Effect, REHEARSED_REQUESTS};
 use tally_core::Context;
-use tally_history::{Cause, Completion, Op, RequestRecord};
+use tally_history::{Cause, Completion, Op, RequestRecord, TrialTime};
 use tally_request::Random;
 use tally_trial::TrialError;
 
@@ -244,7 +244,7 @@ impl<'a> Walk<'a> {
             node: exchange.sent.node,
             // Records number the steps from the first step of the login.
             step: Some((step - spec.login.start) as u16),
-            ..Op::new(0, load, steps.scenario.steps[step].line(), 0)
+            ..Op::new(0, load, steps.scenario.steps[step].line(), TrialTime::START)
         };
         self.simulated_ns += exchange.sent.response_ns();
         self.last_sent = Some((step, exchange));

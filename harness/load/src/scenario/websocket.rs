@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tally_clients::{Exchange, Response, SWITCHED};
-use tally_history::{Completion, Messages, Outcome};
+use tally_history::{Completion, Messages, Outcome, TrialTime};
 use tally_request::CheckOutcome;
 
 use super::step::Steps;
@@ -90,7 +90,7 @@ impl SocketLife {
                 sent: sent_message,
                 socket: self.number,
                 is_answered: !matches!(used, SocketUse::Waits),
-                heard,
+                heard: heard.into_iter().map(|(id, at)| (id, TrialTime(at))).collect(),
                 is_cut: !is_complete,
             }));
         }

@@ -52,7 +52,7 @@ impl ProgramFault<'_> {
         })?;
         // Of several victims, the first may have been struck much earlier, so the effect dates from the instruction.
         let at = if self.victims.len() == 1 {
-            self.injection.cx.now()
+            self.injection.now()
         } else {
             self.instructed_at
         };

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use tally_core::{Fault as _, FaultError, HoldKind, Stop, sleep_until};
-use tally_history::Shutdown;
+use tally_history::{Shutdown, TrialTime};
 
 use super::{EFFECT_TIMEOUT, ProgramFault};
 use crate::programs::{Phase, ShutdownView, View};
@@ -46,17 +46,17 @@ impl ProgramFault<'_> {
                 )
             });
 
-            let trial_now = self.injection.cx.now();
-            let nanos_since_exit = now.killed_at.map_or(0, |at| at.elapsed().as_nanos() as u64);
+            let trial_now = self.injection.now();
+            let exited = now.killed_at.map_or(trial_now, |at| trial_now - at.elapsed());
             // A paused victim gets the signal when it resumes.
             let resumed = now
                 .resumed_at
-                .map_or(0, |at| trial_now.saturating_sub(at.elapsed().as_nanos() as u64));
+                .map_or(TrialTime::START, |at| trial_now - at.elapsed());
             self.aftermath.shutdowns.push(Shutdown {
                 node: label.clone(),
                 signalled: self.instructed_at.max(resumed),
                 // Not `signalled + took`: that could be too early, and leave out the last requests.
-                exited: trial_now.saturating_sub(nanos_since_exit),
+                exited,
                 killed,
                 ..Shutdown::default()
             });

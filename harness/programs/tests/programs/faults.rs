@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tally_core::Unready;
 use tally_core::{Fault, FaultError, Injection, Pick, ProcessFault, Selector, Silent, Stop, StopSignal};
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
 use tempfile::tempdir;
 
@@ -60,7 +60,7 @@ pub(crate) fn a_wrapper_does_not_save_its_server() {
             "{}",
             effect.evidence
         );
-        assert!(record.healed.unwrap().at >= effect.at + SHORT.as_nanos() as u64);
+        assert!(record.healed.unwrap().at >= effect.at + SHORT);
         let after = programs.states().remove(0);
         assert_eq!(
             (after.phase, after.restarts, after.port),
@@ -323,7 +323,7 @@ pub(crate) fn the_end_of_a_memory_fault_leaves_the_limit_of_the_next() {
     let (store, cx) = (one("store"), Silent(|| 0, || false));
     let begin = |name, kind: ProcessFault, planned: Duration| {
         let mut injection = Injection::new(name, &store, LONG, &cx);
-        injection.planned = planned.as_nanos() as u64;
+        injection.planned = TrialTime::START + planned;
         let mut fault = ProgramFault::new(&programs, kind, injection, &ready);
         fault.set_up().unwrap();
         fault.inject().unwrap();
@@ -491,7 +491,7 @@ pub(crate) fn a_stop_waits_for_the_end_of_a_pause() {
     assert_eq!(record.problem, None);
     let shutdown = &record.aftermath.shutdowns[0];
     assert!(!shutdown.killed, "{record:?}");
-    assert!(shutdown.signalled >= length.as_nanos() as u64, "{record:?}");
+    assert!(shutdown.signalled >= TrialTime::START + length, "{record:?}");
     pause.recover().unwrap();
     programs.stop().unwrap();
 }
@@ -545,7 +545,7 @@ pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
         generous.inject().unwrap();
         let waiting = scope.spawn(move || generous.confirm_effect());
         let mut later = Injection::new("later", &store, injection.duration, &cx);
-        later.planned = injection.duration.as_nanos() as u64;
+        later.planned = TrialTime::START + injection.duration;
         later.run(&mut ProgramFault::new(
             &programs,
             ProcessFault::LimitMemory(1 << 20),

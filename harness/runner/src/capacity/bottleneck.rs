@@ -65,7 +65,7 @@ fn highest(run: &RateRun, value: fn(&Utilization) -> f64, least: f64) -> Option<
 /// count of other processes includes them.
 fn unrelated_cpu(run: &RateRun, host: HostLoad) -> u64 {
     let watched = run.programs.iter().filter(|_| host.may_include_service);
-    let watched = watched.map(|used| used.cpu).sum::<f64>() * host.length as f64;
+    let watched = watched.map(|used| used.cpu).sum::<f64>() * host.length.as_nanos() as f64;
     host.other_cpu.saturating_sub(watched as u64) + host.steal
 }
 
@@ -198,6 +198,8 @@ fn nothing_full(run: &RateRun) -> Option<Bottleneck> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     /// A failed run on four CPUs, of which Tally uses a tenth of one. Each program has its CPU use, that of its busiest
@@ -218,7 +220,7 @@ mod tests {
             held: Some(false),
             programs: programs.iter().map(program).collect(),
             host: Some(HostLoad {
-                length: nanos(1.0),
+                length: Duration::from_secs(1),
                 cpus: 4,
                 own_cpu: nanos(0.1),
                 other_cpu: nanos(others),

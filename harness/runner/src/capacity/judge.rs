@@ -1,6 +1,6 @@
 //! Decides whether the service sustained the rate of one run, and if not, whether the service or Tally was the limit.
 
-use tally_history::Second;
+use tally_history::{Second, Window};
 use tally_output::Exit;
 use tally_reports::{GeneratorFacts, RunReport, TrialReport, unit};
 
@@ -39,9 +39,7 @@ pub(super) struct Concurrency {
 
 /// The whole seconds of the measure phase.
 pub(super) fn measured_seconds(trial: &TrialReport) -> Vec<&Second> {
-    let measured = trial.measure_phase().map_or(0..0, |span| {
-        span.from.div_ceil(1_000_000_000)..span.to / 1_000_000_000
-    });
+    let measured = trial.measure_phase().map_or(0..0, Window::whole_seconds);
     let all = trial.summary.seconds.iter();
     all.filter(|second| measured.contains(&second.second)).collect()
 }

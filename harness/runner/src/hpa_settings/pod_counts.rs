@@ -1,12 +1,12 @@
 //! The number of pods over time: as recorded in a trial, or as another autoscaler would have set it under the same
 //! load.
 //!
-//! The *live* autoscaler is the one that ran in the trial. An `AverageObject` holds the settings of an HPA. Times are
-//! in nanoseconds.
+//! The *live* autoscaler is the one that ran in the trial. An `AverageObject` holds the settings of an HPA.
 
 use std::time::Duration;
 
-use tally_base::Instant;
+use tally_base::{Instant, nanos};
+use tally_history::TrialTime;
 use tally_scaling::hpa::{AverageObject, State, reconcile, record_scale_write};
 use tally_scaling::{Bounds, Interval, LoadForecast, Reading, Rules, Scaler, Signal, policy};
 
@@ -15,12 +15,12 @@ use super::record::{FIRST_SAMPLE_DELAY, Record, RecordedSync, Size};
 use super::{Row, load_over_target, metrics, scale};
 
 /// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
-const RECONCILE_PERIOD: u64 = 15_000_000_000;
+const RECONCILE_PERIOD: Duration = Duration::from_secs(15);
 
-/// A change in the number of pods, `at` nanoseconds after the start of the trial.
+/// A change in the number of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Step {
-    at: u64,
+    at: TrialTime,
     /// Desired pods.
     wanted: u32,
     /// Pods that take requests.
@@ -32,8 +32,8 @@ struct Step {
 pub(super) struct PodCounts(Vec<Step>);
 
 impl PodCounts {
-    pub(super) fn recorded(sizes: &[(u64, Size)]) -> Self {
-        let step = |&(at, size): &(u64, Size)| Step {
+    pub(super) fn recorded(sizes: &[(TrialTime, Size)]) -> Self {
+        let step = |&(at, size): &(TrialTime, Size)| Step {
             at,
             wanted: size.wanted,
             ready: size.serving,
@@ -41,12 +41,12 @@ impl PodCounts {
         Self(sizes.iter().map(step).collect())
     }
 
-    /// The counts that an autoscaler with these settings would produce. It reconciles every `period` nanoseconds, or else when
+    /// The counts that an autoscaler with these settings would produce. It reconciles every `period`, or else when
     /// the live one did.
     pub(super) fn simulate(
         hpa: &AverageObject,
         record: &Record,
-        period: Option<u64>,
+        period: Option<Duration>,
     ) -> Result<Self, WhatIfError> {
         let mut state = State::default();
         Self::simulate_with(hpa, record, period, |now, sync, pods| {
@@ -69,17 +69,20 @@ impl PodCounts {
     pub(super) fn simulate_with(
         hpa: &AverageObject,
         record: &Record,
-        period: Option<u64>,
+        period: Option<Duration>,
         mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, WhatIfError>,
     ) -> Result<Self, WhatIfError> {
         let (reconcile_times, lookahead) = match period {
             // A recorded value existed before the live autoscaler read it, on average for half a period. So the
             // simulation reads that far ahead in the record.
             Some(period) => (
-                (0..=record.end).step_by(period as usize).collect(),
+                (0..=record.end.0)
+                    .step_by(nanos(period) as usize)
+                    .map(TrialTime)
+                    .collect(),
                 RECONCILE_PERIOD / 2,
             ),
-            None => (reconcile_times(record), 0),
+            None => (reconcile_times(record), Duration::ZERO),
         };
 
         let initial_pods = record.syncs[0]
@@ -87,13 +90,13 @@ impl PodCounts {
             .wanted
             .clamp(hpa.spec.min.max(1) as u32, hpa.spec.max as u32);
         let mut counts = Self(vec![Step {
-            at: 0,
+            at: TrialTime::START,
             wanted: initial_pods,
             ready: initial_pods,
         }]);
 
         // When pods that start will be ready.
-        let mut ready_times: Vec<u64> = Vec::new();
+        let mut ready_times: Vec<TrialTime> = Vec::new();
         let mut wanted = initial_pods;
         let mut ready = initial_pods;
         for at in reconcile_times {
@@ -121,7 +124,7 @@ impl PodCounts {
                 starting: ready_times.len() as u32,
             };
 
-            let desired = decide(Instant::from_nanos(at), record.sync_at(at + lookahead), pods)?;
+            let desired = decide(Instant::from_nanos(at.0), record.sync_at(at + lookahead), pods)?;
             if desired != wanted {
                 wanted = desired;
                 let existing = ready + ready_times.len() as u32;
@@ -156,7 +159,7 @@ impl PodCounts {
             {
                 let grows = step.wanted > previous.wanted;
                 if grows {
-                    row.grew.get_or_insert(step.at as f64 / 1e9);
+                    row.grew.get_or_insert(step.at.as_secs_f64());
                 }
                 if last_change_grew == Some(!grows) {
                     row.flaps += 1;
@@ -172,32 +175,41 @@ impl PodCounts {
 }
 
 /// Reconcile times: those of the live autoscaler, plus one per period where it reported no change.
-fn reconcile_times(record: &Record) -> Vec<u64> {
+fn reconcile_times(record: &Record) -> Vec<TrialTime> {
     let mut reconcile_times = Vec::new();
     for (index, sync) in record.syncs.iter().enumerate() {
         let next = record.syncs.get(index + 1).map_or(record.end, |next| next.at);
         // Leaves out a time so close to the next recorded reconcile that it would be the same one.
-        let until = next.saturating_sub(RECONCILE_PERIOD / 2);
+        let until = next - RECONCILE_PERIOD / 2;
         reconcile_times.push(sync.at);
         reconcile_times.extend(
             (1..)
-                .map(|n| sync.at + n * RECONCILE_PERIOD)
+                .map(|n| sync.at + RECONCILE_PERIOD * n)
                 .take_while(|at| *at < until),
         );
     }
     reconcile_times
 }
 
-fn seconds(from: u64, until: u64) -> f64 {
-    until.saturating_sub(from) as f64 / 1e9
+fn seconds(from: TrialTime, until: TrialTime) -> f64 {
+    until.nanos_since(from) as f64 / 1e9
 }
 
 /// Seconds between `from` and `until` in which the load on `ready` pods exceeded their target.
-fn seconds_above_target(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
+fn seconds_above_target(
+    record: &Record,
+    recorded: &AverageObject,
+    from: TrialTime,
+    until: TrialTime,
+    ready: u32,
+) -> f64 {
     let syncs = record.syncs.iter().enumerate();
     let seconds_per_sync = syncs.map(|(index, sync)| {
-        let next = record.syncs.get(index + 1).map_or(u64::MAX, |next| next.at);
-        let begin = if index == 0 { 0 } else { sync.at };
+        let next = record
+            .syncs
+            .get(index + 1)
+            .map_or(TrialTime::NEVER, |next| next.at);
+        let begin = if index == 0 { TrialTime::START } else { sync.at };
         let is_above = load_over_target(recorded, sync, ready) > 1.0;
         if is_above {
             seconds(from.max(begin), until.min(next))
@@ -235,45 +247,40 @@ pub(super) fn with_policy(
     rules.objective = POLICY_INTERVAL;
     let mut policy = policy(scaler, rules, &LoadForecast::default());
     policy.start(Some(record.syncs[0].pods.wanted));
-    PodCounts::simulate_with(
-        recorded,
-        record,
-        Some(POLICY_INTERVAL.as_nanos() as u64),
-        |now, sync, pods| {
-            // If a single pod would be at three times its target, three pods are needed.
-            let pods_needed = load_over_target(recorded, sync, 1);
-            let tasks = (pods_needed * f64::from(TASKS_PER_INTERVAL)).round() as u32;
-            let time_per_task = POLICY_INTERVAL / TASKS_PER_INTERVAL;
-            let count = u64::from(tasks);
-            let interval = Interval {
-                length: POLICY_INTERVAL,
-                arrivals: count,
-                completions: count,
-                busy: time_per_task * tasks,
-                busy_squares: time_per_task.as_secs_f64().powi(2) * f64::from(tasks),
-                waiting: Duration::ZERO,
-                response: time_per_task * tasks,
-            };
-            // `kalman` reads the rate, and would count the same tasks again as a backlog; the others read only the depth.
-            let in_flight = if scaler == Scaler::Kalman {
-                pods_needed.ceil() as u64
-            } else {
-                count
-            };
-            let signal = Signal {
-                now,
-                arrivals: count,
-                reading: Some(Reading {
-                    at: now,
-                    visible: 0,
-                    in_flight,
-                }),
-                interval: Some(Ok(interval)),
-                start_delay: Some(Duration::from_nanos(record.pod_start_time)),
-                ready: pods.serving,
-                starting: pods.starting,
-            };
-            Ok(policy.decide(&signal).wanted)
-        },
-    )
+    PodCounts::simulate_with(recorded, record, Some(POLICY_INTERVAL), |now, sync, pods| {
+        // If a single pod would be at three times its target, three pods are needed.
+        let pods_needed = load_over_target(recorded, sync, 1);
+        let tasks = (pods_needed * f64::from(TASKS_PER_INTERVAL)).round() as u32;
+        let time_per_task = POLICY_INTERVAL / TASKS_PER_INTERVAL;
+        let count = u64::from(tasks);
+        let interval = Interval {
+            length: POLICY_INTERVAL,
+            arrivals: count,
+            completions: count,
+            busy: time_per_task * tasks,
+            busy_squares: time_per_task.as_secs_f64().powi(2) * f64::from(tasks),
+            waiting: Duration::ZERO,
+            response: time_per_task * tasks,
+        };
+        // `kalman` reads the rate, and would count the same tasks again as a backlog; the others read only the depth.
+        let in_flight = if scaler == Scaler::Kalman {
+            pods_needed.ceil() as u64
+        } else {
+            count
+        };
+        let signal = Signal {
+            now,
+            arrivals: count,
+            reading: Some(Reading {
+                at: now,
+                visible: 0,
+                in_flight,
+            }),
+            interval: Some(Ok(interval)),
+            start_delay: Some(record.pod_start_time),
+            ready: pods.serving,
+            starting: pods.starting,
+        };
+        Ok(policy.decide(&signal).wanted)
+    })
 }

@@ -1,31 +1,30 @@
 //! Extracts from a trial's record what its Kubernetes autoscaler saw and decided, so that other settings can be
 //! replayed.
-//!
-//! Times are nanoseconds since the trial began.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::Value;
-use tally_history::{PodState, WorkloadFact, WorkloadLine};
+use tally_history::{PodState, TrialTime, WorkloadFact, WorkloadLine};
 use tally_scaling::hpa::{PodTarget, current_averages};
 
 use super::POD_RESOURCE_REQUEST;
 use super::error::WhatIfError;
 
-/// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler updates its status.
-const MAX_DECISION_SPREAD: u64 = 1_000_000_000;
+/// Lines of one decision are dated this far apart at most: the size changes before the autoscaler updates its status.
+const MAX_DECISION_SPREAD: Duration = Duration::from_secs(1);
 /// How long a pod takes to start if none did in the trial.
-const DEFAULT_POD_START_TIME: u64 = 5_000_000_000;
+const DEFAULT_POD_START_TIME: Duration = Duration::from_secs(5);
 
-/// The nanoseconds from a pod becoming ready until the autoscaler has a usable sample of it. A sample must cover a
+/// The time from a pod becoming ready until the autoscaler has a usable sample of it. A sample must cover a
 /// whole window of 10 to 15 s, and is some seconds old when it is read.
-pub(super) const FIRST_SAMPLE_DELAY: u64 = 20_000_000_000;
+pub(super) const FIRST_SAMPLE_DELAY: Duration = Duration::from_secs(20);
 
 /// One reconcile of the live autoscaler.
 #[derive(Clone, Debug)]
 pub(super) struct RecordedSync {
-    /// Nanoseconds since the trial began; 0 for the state before the trial.
-    pub(super) at: u64,
+    /// When it happened; the start of the trial for the state before that.
+    pub(super) at: TrialTime,
     /// The pods before this reconcile.
     pub(super) pods: Size,
     /// Pods it wanted then.
@@ -43,8 +42,8 @@ struct AverageUsage {
     value: Option<i64>,
 }
 
-/// The numbers of pods `gap` nanoseconds before `at`, or the first of `sizes` if the record does not go back so far.
-fn size_before(sizes: &[(u64, Size)], at: u64, gap: u64) -> Size {
+/// The numbers of pods `gap` before `at`, or the first of `sizes` if the record does not go back so far.
+fn size_before(sizes: &[(TrialTime, Size)], at: TrialTime, gap: Duration) -> Size {
     let earlier_changes = sizes.partition_point(|(changed_at, _)| *changed_at + gap <= at);
     let (_, size) = sizes[earlier_changes.saturating_sub(1)];
     size
@@ -52,7 +51,7 @@ fn size_before(sizes: &[(u64, Size)], at: u64, gap: u64) -> Size {
 
 impl RecordedSync {
     /// Combines a status that the autoscaler reported with the pods that existed when it decided.
-    fn new(at: u64, desired: u32, metrics: &Value, sizes: &[(u64, Size)]) -> Self {
+    fn new(at: TrialTime, desired: u32, metrics: &Value, sizes: &[(TrialTime, Size)]) -> Self {
         let mut pods = size_before(sizes, at, MAX_DECISION_SPREAD);
         let pods_with_sample = size_before(sizes, at, FIRST_SAMPLE_DELAY).serving;
         pods.unmeasured = pods.serving.saturating_sub(pods_with_sample);
@@ -86,20 +85,20 @@ struct Pods<'l>(BTreeMap<&'l str, Pod>);
 #[derive(Clone, Copy, Debug)]
 struct Pod {
     /// None for a pod that existed before the trial.
-    created_at: Option<u64>,
+    created_at: Option<TrialTime>,
     has_been_ready: bool,
     ready: bool,
 }
 
 impl<'l> Pods<'l> {
     /// Takes the state of a pod, and returns how long it took to start if it is ready for the first time.
-    fn update(&mut self, state: &'l PodState, at: i64) -> Option<u64> {
+    fn update(&mut self, state: &'l PodState, at: i64) -> Option<Duration> {
         if state.leaving {
             self.0.remove(state.uid.as_str());
             return None;
         }
         // Times before the trial are negative.
-        let now = u64::try_from(at).ok();
+        let now = u64::try_from(at).ok().map(TrialTime);
         let pod = self.0.entry(&state.uid).or_insert(Pod {
             created_at: now,
             has_been_ready: false,
@@ -111,7 +110,8 @@ impl<'l> Pods<'l> {
         if !is_first_time_ready {
             return None;
         }
-        now.zip(pod.created_at).map(|(now, created_at)| now - created_at)
+        now.zip(pod.created_at)
+            .map(|(now, created_at)| now.since(created_at))
     }
 
     fn size(&self, wanted: u32) -> Size {
@@ -157,12 +157,12 @@ pub(super) struct Record {
     pub(super) spec: Value,
     /// In the order of time; at least one.
     pub(super) syncs: Vec<RecordedSync>,
-    /// The median time from a new pod to a ready one, in nanoseconds.
-    pub(super) pod_start_time: u64,
+    /// The median time from a new pod to a ready one.
+    pub(super) pod_start_time: Duration,
     /// When the record ends.
-    pub(super) end: u64,
+    pub(super) end: TrialTime,
     /// The numbers of pods at each change.
-    pub(super) sizes: Vec<(u64, Size)>,
+    pub(super) sizes: Vec<(TrialTime, Size)>,
 }
 
 impl Record {
@@ -171,12 +171,12 @@ impl Record {
         let mut version = String::new();
         let mut autoscaler = None;
         let mut statuses = Vec::new();
-        let mut sizes = vec![(0, Size::default())];
+        let mut sizes = vec![(TrialTime::START, Size::default())];
         let mut pods = Pods::default();
         let mut startup_times = Vec::new();
 
         for line in lines {
-            let at = line.at.max(0).unsigned_abs();
+            let at = line.time();
             let (_, latest_size) = sizes[sizes.len() - 1];
             let mut wanted = latest_size.wanted;
             match &line.fact {
@@ -223,15 +223,15 @@ impl Record {
                 .unwrap_or(DEFAULT_POD_START_TIME),
             end: lines
                 .iter()
-                .map(|line| line.at.max(0).unsigned_abs())
+                .map(WorkloadLine::time)
                 .max()
-                .unwrap_or(0),
+                .unwrap_or(TrialTime::START),
             sizes,
         })
     }
 
     /// The latest reconcile at `moment`, or the first if there was none yet.
-    pub(super) fn sync_at(&self, moment: u64) -> &RecordedSync {
+    pub(super) fn sync_at(&self, moment: TrialTime) -> &RecordedSync {
         let known = self.syncs.partition_point(|sync| sync.at <= moment);
         &self.syncs[known.saturating_sub(1)]
     }

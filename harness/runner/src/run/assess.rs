@@ -5,7 +5,9 @@ use std::path::Path;
 
 use tally_checkers::{CheckReport, Registry};
 use tally_config::{Experiment, Plan};
-use tally_history::{Analysis, Draw, InvalidReason, Result, TrialReader, TrialValidity, window_name};
+use tally_history::{
+    Analysis, Draw, InvalidReason, Result, TrialReader, TrialTime, TrialValidity, window_name,
+};
 use tally_output::Exit;
 use tally_reports::ClaimState::{Unknown, Violated};
 use tally_reports::{Attachment, Claim, ClaimSubject, ExpectationLine, Reason, TrialReport, Warning};
@@ -199,9 +201,9 @@ fn read_history(
         analysis.cut_at_stop();
         check.excuse_outstanding();
     }
-    analysis.set_measure_start(plan.measure_start());
+    analysis.set_measure_start(TrialTime(plan.measure_start()));
     if !interrupted {
-        let planned_end = plan.measure_end();
+        let planned_end = TrialTime(plan.measure_end());
         analysis.set_load_end(stop.map_or(planned_end, |stop| stop.at.min(planned_end)));
     }
     Ok((analysis, check))
@@ -332,7 +334,7 @@ impl Measured<'_> {
             .disturbances
             .iter()
             .any(|disturbance| match *disturbance {
-                Disturbance::Busy { nanos, may_time_out } => may_time_out && nanos >= overrun,
+                Disturbance::Busy { length, may_time_out } => may_time_out && length >= overrun,
                 _ => false,
             })
     }
@@ -376,10 +378,13 @@ impl Measured<'_> {
         match (verdict(claims), self.result.host) {
             (Exit::Pass, _) => {
                 let faults = &self.result.faults;
-                collected.extend(warnings::of_unrecovered_fault(faults, self.plan.measure_end()));
+                collected.extend(warnings::of_unrecovered_fault(
+                    faults,
+                    TrialTime(self.plan.measure_end()),
+                ));
                 collected.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
             }
-            (Exit::Fail, Some(host)) if host.may_include_service && host.contended > 0 => {
+            (Exit::Fail, Some(host)) if host.may_include_service && !host.contended.is_zero() => {
                 // The other processes may have been the service itself, so the failure stands. Warn if it would have
                 // been excused had they been unrelated.
                 let disturbances = &[Disturbance::busy(host.contended, self.experiment, self.plan)];

@@ -3,6 +3,8 @@
 //! Each `of_...` function makes the claims for one source: the checkers that examine the history of requests, an
 //! expectation, the faults, or a program that crashed.
 
+use std::time::Duration;
+
 use tally_checkers::{AVAILABILITY, CheckReport, Safety};
 use tally_history::{FaultRecord, Validity};
 use tally_reports::ClaimState::{Held, Unknown, Violated};
@@ -93,8 +95,8 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
     Some(Claim::new(Checker, state, violation_counts([check])))
 }
 
-/// If the only violation is an outage of timeouts: how many nanoseconds without CPU would explain it.
-pub(super) fn sole_stall_overrun(check: &CheckReport) -> Option<u64> {
+/// If the only violation is an outage of timeouts: how much time without CPU would explain it.
+pub(super) fn sole_stall_overrun(check: &CheckReport) -> Option<Duration> {
     let results = check.checkers.iter();
     let violated = results.filter(|result| result.validity == Validity::Violated);
     if violated.count() == 1 {

@@ -13,7 +13,7 @@ pub(super) use disturbance::Disturbance;
 use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When};
 use tally_history::{
-    Analysis, BadWait, InvalidReason, Summary, TrialValidity, Window, WindowSummary, window_name,
+    Analysis, BadWait, InvalidReason, Summary, TrialTime, TrialValidity, Window, WindowSummary, window_name,
 };
 use tally_reports::{ExpectationLine, Reason};
 
@@ -34,8 +34,8 @@ pub(super) struct Evaluator<'a> {
 
 pub(super) fn measure_window(plan: &Plan) -> Window {
     Window {
-        from: plan.measure_start(),
-        to: plan.measure_end(),
+        from: TrialTime(plan.measure_start()),
+        to: TrialTime(plan.measure_end()),
     }
 }
 
@@ -186,8 +186,8 @@ impl Evaluator<'_> {
                 let spans = spans
                     .into_iter()
                     .map(|span| Window {
-                        from: span.start,
-                        to: span.end,
+                        from: TrialTime(span.start),
+                        to: TrialTime(span.end),
                     })
                     .collect();
                 self.analysis.window(name, spans)

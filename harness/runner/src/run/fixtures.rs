@@ -3,7 +3,7 @@
 use tally_config::{Experiment, Plan};
 use tally_history::{
     Completion, Contract, Found, LoadContract, Op, Outcome, ReadBack, ReadBackContract, RequestRecord,
-    Timing, TrialWriter,
+    Timing, TrialTime, TrialWriter,
 };
 
 /// A program with one load and a read-back check, so that expectations may name `lost` and `wrong`.
@@ -37,13 +37,13 @@ pub(super) fn experiment(warmup: &str, tables: &str) -> (Experiment, Plan) {
 /// A successful request; `lag` and `latency` count from when it was due.
 pub(super) fn request(id: u64, intended: u64, lag: u64, latency: u64) -> RequestRecord {
     let timing = Timing {
-        sent: Some(intended + lag),
-        first_byte: Some(intended + lag),
-        done: Some(intended + latency),
+        sent: Some(TrialTime(intended + lag)),
+        first_byte: Some(TrialTime(intended + lag)),
+        done: Some(TrialTime(intended + latency)),
         gave_up: None,
     };
     RequestRecord {
-        op: Op::new(id, 0, "GET /", intended),
+        op: Op::new(id, 0, "GET /", TrialTime(intended)),
         done: Completion::new(Outcome::Ok, Some(200.into()), timing),
     }
 }

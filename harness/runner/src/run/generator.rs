@@ -78,9 +78,9 @@ impl Generator {
         }
     }
 
-    /// Whether it sent every request, at no less than nine tenths of the rate planned for `load_duration` nanoseconds.
-    pub(super) const fn kept_up(&self, load_duration: u64) -> bool {
-        self.dropped == 0 && self.facts.lag_max <= load_duration / 10
+    /// Whether it sent every request, at no less than nine tenths of the rate planned for `load_duration`.
+    pub(super) fn kept_up(&self, load_duration: Duration) -> bool {
+        self.dropped == 0 && Duration::from_nanos(self.facts.lag_max) <= load_duration / 10
     }
 }
 

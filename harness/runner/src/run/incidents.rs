@@ -61,7 +61,7 @@ pub(super) fn gather(reader: &TrialReader, trial: &TrialReport, claims: &[Claim]
     inquiries.truncate(MAX_INCIDENTS);
 
     // After the last sample Tally stops the service, and what that logs explains nothing.
-    let end = trial.samples.last().map_or(u64::MAX, |sample| sample.at);
+    let end = trial.samples.last().map_or(TrialTime::NEVER, |sample| sample.at);
     for inquiry in &mut inquiries {
         inquiry.window.to = inquiry.window.to.min(end);
         inquiry.add_faults(&trial.faults);
@@ -89,10 +89,10 @@ fn periods<'a>(names: &'a [String], faults: &'a [FaultRecord]) -> impl Iterator<
         .filter_map(FaultRecord::active)
 }
 
-fn with_margin(from: u64, to: u64) -> Window {
+fn with_margin(from: TrialTime, to: TrialTime) -> Window {
     Window {
-        from: (TrialTime(from) - MARGIN).0,
-        to: (TrialTime(to) + MARGIN).0,
+        from: from - MARGIN,
+        to: to + MARGIN,
     }
 }
 
@@ -103,20 +103,20 @@ fn note(at: TrialTime, text: &str) -> Event {
 /// If a program stays down, its fault never ends, so that the outage has no deadline to miss.
 fn of_outage(outage: &Outage, faults: &[FaultRecord], is_program_down: bool) -> Inquiry {
     let span = Window {
-        from: outage.began.0,
-        to: outage.recovered.unwrap_or(outage.last_failure).0,
+        from: outage.began,
+        to: outage.recovered.unwrap_or(outage.last_failure),
     };
-    let missed_deadline = outage.deadline.filter(|deadline| deadline.0 < span.to);
+    let missed_deadline = outage.deadline.filter(|deadline| *deadline < span.to);
     let events = [
         missed_deadline.map(|at| note(at, "the deadline for the recovery passed")),
         outage.recovered.map(|at| note(at, "requests succeeded again")),
     ];
     let from = periods(&outage.suspects, faults)
         .map(|period| period.from)
-        .fold(span.from, u64::min);
+        .fold(span.from, Ord::min);
     Inquiry {
         first_sign: TrialTime::NEVER,
-        window: with_margin(from, outage.recovered.unwrap_or(TrialTime::NEVER).0),
+        window: with_margin(from, outage.recovered.unwrap_or(TrialTime::NEVER)),
         incident: Incident {
             kind: IncidentKind::Outage,
             text: outage.text.clone(),
@@ -141,12 +141,12 @@ fn of_loss(loss: &Loss, faults: &[FaultRecord]) -> Inquiry {
     );
     let from = periods(&loss.faults, faults)
         .map(|period| period.from)
-        .fold(loss.from, u64::min);
+        .fold(loss.from, Ord::min);
     // Without a fault to blame, the writes may have vanished at any later time.
     let to = periods(&loss.faults, faults)
         .map(|period| period.to)
         .max()
-        .unwrap_or(u64::MAX);
+        .unwrap_or(TrialTime::NEVER);
     Inquiry {
         first_sign: TrialTime::NEVER,
         window: with_margin(from, to.max(loss.to)),
@@ -193,9 +193,8 @@ impl Inquiry {
         let active = faults.iter().filter_map(|fault| Some((fault, fault.active()?)));
         let overlapping = active.filter(|(_, period)| period.from < window.to && period.to >= window.from);
         for (fault, period) in overlapping.take(MAX_FAULTS) {
-            self.first_sign = self.first_sign.min(TrialTime(period.from));
-            let event =
-                |at, text: String| Event::new(Some(TrialTime(at)), EventKind::Fault, &fault.name, text);
+            self.first_sign = self.first_sign.min(period.from);
+            let event = |at, text: String| Event::new(Some(at), EventKind::Fault, &fault.name, text);
             let events = &mut self.incident.events;
             events.push(event(
                 period.from,

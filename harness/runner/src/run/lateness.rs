@@ -47,7 +47,7 @@ pub(super) fn remedy(result: &TrialResult, lag: Duration, is_service: bool) -> S
             "Tally could not keep up: lower the rate, or use agents",
         ),
         (
-            any(&waited_for_cpu) && host.contended > 0,
+            any(&waited_for_cpu) && !host.contended.is_zero(),
             if host.may_include_service {
                 "other processes kept the CPUs full: run Tally on a machine of its own"
             } else {
@@ -59,7 +59,7 @@ pub(super) fn remedy(result: &TrialResult, lag: Duration, is_service: bool) -> S
             "Tally waited for a CPU: allow real-time scheduling (see `tally doctor`)",
         ),
         (
-            Duration::from_nanos(host.throttled) > lag / 2,
+            host.throttled > lag / 2,
             "the hypervisor took CPU time: use a machine with dedicated CPUs",
         ),
     ];
@@ -110,7 +110,7 @@ mod tests {
                     report,
                 }],
                 host: Some(HostLoad {
-                    contended: u64::from(is_busy),
+                    contended: Duration::from_nanos(is_busy.into()),
                     ..HostLoad::default()
                 }),
                 ..TrialResult::default()

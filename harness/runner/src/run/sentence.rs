@@ -133,7 +133,7 @@ fn with_full_stop(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use tally_checkers::CheckReport;
-    use tally_history::Counts;
+    use tally_history::{Counts, TrialTime};
     use tally_reports::ClaimSubject;
 
     use super::*;
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_failover_does_not_hide_a_leader_that_never_stepped_down() {
-        for (until, is_named) in [(None, true), (Some(9), false)] {
+        for (until, is_named) in [(None, true), (Some(TrialTime(9)), false)] {
             let mut trial = trial(8, true);
             let cluster = trial.report.summary.cluster.get_or_insert_default();
             let failover = serde_json::json!({ "fault": "cut", "old_leader": "a", "new_leader": "b", "time_to_new_leader": 1 });
@@ -325,7 +325,7 @@ mod tests {
             text(&faulty)
         );
         faulty.report.faults[0].effective = Some(tally_history::Effect {
-            at: 1,
+            at: TrialTime(1),
             evidence: String::new(),
         });
         let whole = "100 of 100 accepted requests were answered; 0 lost, 0 wrong, 0 conflicting. One fault was injected";
@@ -361,7 +361,7 @@ mod tests {
         uncertain[0]
             .aftermath
             .proven_by_load
-            .insert("short".to_owned(), 2_000_000_001);
+            .insert("short".to_owned(), TrialTime(2_000_000_001));
         let certain = std::mem::replace(&mut faulty.report.faults, uncertain);
         assert!(
             text(&faulty).contains("needed 2.00 s to 7.10 s to recover"),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tally_base::Cause;
 use tally_config::{Experiment, Plan};
 use tally_core::Context as _;
-use tally_history::{FaultRecord, HistoryError, RunWriter, TrialWriter, remove_data};
+use tally_history::{FaultRecord, HistoryError, RunWriter, TrialTime, TrialWriter, remove_data};
 use tally_output::{Exit, Progress};
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason};
 use tally_trial::{AgentHosts, Ended, Runner, Trial, TrialError, TrialResult};
@@ -168,12 +168,15 @@ impl Runner for Hooks<'_> {
     fn before_faults(&self, trial: &Trial<'_>) {
         let flush = || trial.write(TrialWriter::flush);
         self.watch
-            .wait_for_faults(&flush, &|| trial.now(), &|| self.is_cancelled());
+            .wait_for_faults(&flush, &|| TrialTime(trial.now()), &|| self.is_cancelled());
     }
 
     fn watch(&self, trial: &Trial<'_>, load_ended: &Receiver<()>) {
-        self.watch
-            .run(&|| trial.write(TrialWriter::flush), &|| trial.now(), load_ended);
+        self.watch.run(
+            &|| trial.write(TrialWriter::flush),
+            &|| TrialTime(trial.now()),
+            load_ended,
+        );
     }
 
     fn fault_ended(&self, fault: &FaultRecord) {

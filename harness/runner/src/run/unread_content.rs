@@ -31,6 +31,10 @@ fn reads_content_back(check: &ServiceCheck) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tally_history::TrialTime;
+
     use super::*;
     use crate::run::fixtures::{SERVICE, experiment};
 
@@ -46,7 +50,13 @@ mod tests {
                 "[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '/{{{{ id }}}}'\nthat = '{that}'"
             );
             let (experiment, _) = experiment("0s", &format!("{service}{check}"));
-            let faults = [FaultRecord::planned("cut", kind, "service", 1, 1)];
+            let faults = [FaultRecord::planned(
+                "cut",
+                kind,
+                "service",
+                TrialTime(1),
+                Duration::from_nanos(1),
+            )];
             assert_eq!(warning(&experiment, &faults).is_some(), warns, "{that}, {kind}");
         }
     }

@@ -10,11 +10,7 @@ pub(super) fn failed_at_first(experiment: &Experiment, trial: &TrialReport) -> O
     if service.ready.is_some() || !service.kind().has(tally_config::Feature::FreshStart) {
         return None;
     }
-    let first_fault = trial
-        .faults
-        .iter()
-        .map(|fault| fault.planned / 1_000_000_000)
-        .min();
+    let first_fault = trial.faults.iter().map(|fault| fault.planned.second()).min();
     let seconds = failing_seconds(&trial.summary.seconds, first_fault)?;
     Some(Warning {
         code: WarningCode::Trial,

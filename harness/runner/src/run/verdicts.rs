@@ -13,12 +13,15 @@ mod read_backs;
 mod store;
 
 use std::ops::Range;
+use std::time::Duration;
 
 use proptest::prelude::*;
 use proptest::sample::select;
 use tally_checkers::Registry;
 use tally_config::{Experiment, Format, Plan, Url};
-use tally_history::{Effect, Environment, FINAL_READS, FaultRecord, RequestRecord, RunStart, RunWriter};
+use tally_history::{
+    Effect, Environment, FINAL_READS, FaultRecord, RequestRecord, RunStart, RunWriter, TrialTime,
+};
 use tally_load::{BoundLoads, Reader, Recorder, RequestPosition, Transport, complete, contract};
 use tally_output::Exit;
 use tally_trial::TrialResult;
@@ -159,21 +162,24 @@ fn behaviours() -> impl Strategy<Value = Behaviour> {
 fn crash(plan: &Plan) -> Vec<FaultRecord> {
     let seen = |at| {
         let evidence = "simulated".to_owned();
-        Some(Effect { at, evidence })
+        Some(Effect {
+            at: TrialTime(at),
+            evidence,
+        })
     };
     let faults = plan.faults.iter().map(|fault| FaultRecord {
         effective: seen(fault.start),
         healed: seen(fault.end),
         aftermath: tally_history::Aftermath {
-            deadline: Some(fault.end + tally_base::nanos(plan.default_deadline())),
+            deadline: Some(TrialTime(fault.end) + plan.default_deadline()),
             ..Default::default()
         },
         ..FaultRecord::planned(
             &fault.name,
             "kill",
             "service",
-            fault.start,
-            fault.end - fault.start,
+            TrialTime(fault.start),
+            Duration::from_nanos(fault.end - fault.start),
         )
     });
     faults.collect()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_checkers::CheckReport;
-use tally_history::{FaultRecord, HostLoad, InvalidReason};
+use tally_history::{FaultRecord, HostLoad, InvalidReason, TrialTime};
 use tally_reports::{Claim, ClaimState, Reason, Warning, WarningCode};
 use tally_trial::{Crash, LaneReport, TrialResult};
 
@@ -78,7 +78,7 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
                 "the machine was busy, which may explain the delays: {}",
                 host.describe()
             ),
-            if host.contended > 0 && !host.may_include_service {
+            if !host.contended.is_zero() && !host.may_include_service {
                 "close other programs, or run the experiment on a machine of its own"
             } else {
                 "run the experiment on a machine with dedicated CPUs"
@@ -204,11 +204,9 @@ fn of_lanes(lanes: &[LaneReport]) -> Vec<Warning> {
 }
 
 /// Warns, in a trial that passed, of a fault that was due to end during the load but whose symptoms never went away.
-pub(super) fn of_unrecovered_fault(faults: &[FaultRecord], load_end: u64) -> Option<Warning> {
+pub(super) fn of_unrecovered_fault(faults: &[FaultRecord], load_end: TrialTime) -> Option<Warning> {
     let fault = faults.iter().find(|fault| {
-        fault.planned.saturating_add(fault.duration) < load_end
-            && fault.recovered.is_none()
-            && !fault.failing_by_load.is_empty()
+        fault.planned_end() < load_end && fault.recovered.is_none() && !fault.failing_by_load.is_empty()
     })?;
     let text = format!("errors or slow responses went on after `{}`", fault.name);
     Some(warning(
@@ -224,11 +222,14 @@ mod tests {
 
     #[test]
     fn a_fault_that_outlasts_the_load_gets_a_warning() {
-        let mut fault = FaultRecord::planned("promote", "step", "a", 1, 1);
-        fault.failing_by_load.insert("write".to_owned(), 5);
+        let mut fault = FaultRecord::planned("promote", "step", "a", TrialTime(1), Duration::from_nanos(1));
+        fault.failing_by_load.insert("write".to_owned(), TrialTime(5));
         let faults = [fault];
-        assert_eq!(of_unrecovered_fault(&faults, 5).unwrap().kind, Reason::NoRecovery);
-        assert_eq!(of_unrecovered_fault(&faults, 2), None);
+        assert_eq!(
+            of_unrecovered_fault(&faults, TrialTime(5)).unwrap().kind,
+            Reason::NoRecovery
+        );
+        assert_eq!(of_unrecovered_fault(&faults, TrialTime(2)), None);
     }
 
     #[test]

@@ -13,7 +13,9 @@ use tally_checkers::{AuditLimit, Options};
 use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, When};
 use tally_core::FaultSpec;
-use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity, window_name};
+use tally_history::{
+    Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialTime, TrialValidity, window_name,
+};
 use tally_reports::ExpectationLine;
 
 use super::expectations::{Evaluator, measure_window};
@@ -30,8 +32,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Why a trial was stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stop {
-    /// When, in nanoseconds since the trial began.
-    pub at: u64,
+    /// When it was stopped.
+    pub at: TrialTime,
     pub(super) expectation_index: usize,
     /// The condition of the expectation, as it is shown in reports.
     condition: String,
@@ -54,7 +56,7 @@ impl Stop {
         let condition = &self.condition;
         let when = &self.when;
         let shown = &self.shown;
-        let at = self.at as f64 / 1e9;
+        let at = self.at.as_secs_f64();
         match self.failed_for {
             None => format!(
                 "stopped at {at:.1} s, nothing was injected: `{condition}` ({when}) does not hold before the first fault: {shown}"
@@ -79,19 +81,19 @@ impl Stop {
 /// Tracks since when an expectation has been failing.
 #[derive(Clone, Copy, Debug, Default)]
 struct Failing {
-    since: Option<u64>,
+    since: Option<TrialTime>,
 }
 
 impl Failing {
     /// Adds the result of a check at `now`. Returns how long the expectation has failed, if that is `grace` or more.
     /// Missing data is no failure, and one success resets the time.
-    fn record_check(&mut self, held: Option<bool>, now: u64, grace: Duration) -> Option<Duration> {
+    fn record_check(&mut self, held: Option<bool>, now: TrialTime, grace: Duration) -> Option<Duration> {
         if held != Some(false) {
             self.since = None;
             return None;
         }
         let since = *self.since.get_or_insert(now);
-        let failed_for = Duration::from_nanos(now.saturating_sub(since));
+        let failed_for = now.since(since);
         (failed_for >= grace).then_some(failed_for)
     }
 }
@@ -143,20 +145,19 @@ impl<'a> Watch<'a> {
             .any(|expectation| expectation.abort)
     }
 
-    /// When the first fault is due, if the service's health is checked before it; nanoseconds since the start of the
-    /// trial.
-    pub fn first_fault(&self) -> Option<u64> {
+    /// When the first fault is due, if the service's health is checked before it.
+    pub fn first_fault(&self) -> Option<TrialTime> {
         if !self.experiment.expectations.iter().any(is_before) {
             return None;
         }
-        self.plan.faults.iter().map(|fault| fault.start).min()
+        self.plan.faults.iter().map(|fault| TrialTime(fault.start)).min()
     }
 
     /// Checks the expectations for the time before the first fault, and stops the trial if one fails.
     ///
     /// # Errors
     /// If the record cannot be read.
-    pub fn check_before_faults(&self, now: u64) -> Result<()> {
+    pub fn check_before_faults(&self, now: TrialTime) -> Result<()> {
         let judged = self.judge(now, is_before)?;
         if let Some((index, line)) = judged.into_iter().find(|(_, line)| line.held == Some(false)) {
             self.stop_by(index, line, now, None);
@@ -168,7 +169,7 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// If the record cannot be read.
-    pub fn check(&self, now: u64) -> Result<()> {
+    pub fn check(&self, now: TrialTime) -> Result<()> {
         for (index, line) in self.judge(now, |expectation| expectation.abort)? {
             let grace = self.experiment.expectations[index].grace;
             let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -180,7 +181,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Stops the trial because of expectation `index`, unless it has been stopped already.
-    fn stop_by(&self, index: usize, judged: ExpectationLine, at: u64, failed_for: Option<Duration>) {
+    fn stop_by(&self, index: usize, judged: ExpectationLine, at: TrialTime, failed_for: Option<Duration>) {
         let ExpectationLine {
             text: condition,
             when,
@@ -198,7 +199,11 @@ impl<'a> Watch<'a> {
     }
 
     /// Judges the chosen expectations on the record so far; returns them with their indices.
-    fn judge(&self, now: u64, is_chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, ExpectationLine)>> {
+    fn judge(
+        &self,
+        now: TrialTime,
+        is_chosen: fn(&Expectation) -> bool,
+    ) -> Result<Vec<(usize, ExpectationLine)>> {
         let expectations = self.experiment.expectations.iter().enumerate();
         let chosen: Vec<_> = expectations
             .filter(|(_, expectation)| is_chosen(expectation))
@@ -225,9 +230,10 @@ impl<'a> Watch<'a> {
                 None,
             )
         };
-        analysis.set_measure_start(self.plan.measure_start());
-        analysis.set_load_end(now.min(self.plan.measure_end()));
-        let summary = analysis.summary(measure_window(self.plan));
+        let measure = measure_window(self.plan);
+        analysis.set_measure_start(measure.from);
+        analysis.set_load_end(now.min(measure.to));
+        let summary = analysis.summary(measure);
 
         // While the generator is late, latencies do not stop the trial.
         let p99_ns = summary
@@ -250,13 +256,17 @@ impl<'a> Watch<'a> {
     }
 
     /// The records of all faults that have begun; one without a record counts as having an effect since it was due.
-    fn fault_log_at(&self, now: u64) -> Vec<FaultRecord> {
+    fn fault_log_at(&self, now: TrialTime) -> Vec<FaultRecord> {
         let mut fault_log = self
             .fault_log
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
-        let begun = self.plan.faults.iter().filter(|fault| fault.start <= now);
+        let begun = self
+            .plan
+            .faults
+            .iter()
+            .filter(|fault| TrialTime(fault.start) <= now);
         let ongoing: Vec<_> = begun
             .filter(|fault| fault_log.iter().all(|record| record.name != fault.name))
             .map(in_effect_since_due)
@@ -267,21 +277,26 @@ impl<'a> Watch<'a> {
 
     /// Waits until shortly before the first fault and checks the service's health; `flush` writes the record to disk.
     /// Returns at once if there is nothing to check, or when the trial has `ended`.
-    pub(super) fn wait_for_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, ended: &dyn Fn() -> bool) {
+    pub(super) fn wait_for_faults(
+        &self,
+        flush: &dyn Fn(),
+        now: &dyn Fn() -> TrialTime,
+        ended: &dyn Fn() -> bool,
+    ) {
         let Some(first) = self.first_fault() else { return };
-        let due = first.saturating_sub(LEAD_BEFORE_FAULT.as_nanos() as u64);
+        let due = first - LEAD_BEFORE_FAULT;
         while now() < due {
             if ended() {
                 return;
             }
-            std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(now()))));
+            std::thread::sleep(POLL_INTERVAL.min(due.since(now())));
         }
         flush();
         warn_if_unreadable(self.check_before_faults(now()));
     }
 
     /// Repeats the checks until the other end of `load_ended` is closed or the trial is stopped.
-    pub(super) fn run(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load_ended: &Receiver<()>) {
+    pub(super) fn run(&self, flush: &dyn Fn(), now: &dyn Fn() -> TrialTime, load_ended: &Receiver<()>) {
         if !self.may_abort() {
             return;
         }
@@ -311,10 +326,11 @@ fn warn_if_unreadable(checked: Result<()>) {
 fn in_effect_since_due(fault: &FaultSpec) -> FaultRecord {
     let kind = fault.kind.name();
     let role = fault.selector.name();
-    let endless_duration = u64::MAX - fault.start;
+    let start = TrialTime(fault.start);
+    let endless_duration = TrialTime::NEVER.since(start);
     FaultRecord {
-        requested: Some(fault.start),
-        ..FaultRecord::planned(&fault.name, kind, role, fault.start, endless_duration)
+        requested: Some(start),
+        ..FaultRecord::planned(&fault.name, kind, role, start, endless_duration)
     }
 }
 

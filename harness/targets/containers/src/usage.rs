@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
-use tally_history::UsageSample;
+use tally_history::{TrialTime, UsageSample};
 use tally_host::ThreadTimes;
 use tally_supervisor::Process;
 use tally_trial::Trial;
@@ -15,7 +16,7 @@ use crate::lock;
 /// The most containers that are sampled.
 const MAX_CONTAINERS: usize = 50;
 /// A search reads a file of every process. It is repeated for a container that was not found, after this many nanoseconds.
-const SEARCH_INTERVAL: u64 = 1_000_000_000;
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state between two samples.
 #[derive(Debug, Default)]
@@ -25,7 +26,7 @@ pub struct ContainerUsage(Mutex<State>);
 struct State {
     /// By name.
     containers: BTreeMap<String, Sampled>,
-    next_search: u64,
+    next_search: TrialTime,
     threads: ThreadTimes,
 }
 
@@ -39,7 +40,12 @@ struct Sampled {
 
 impl ContainerUsage {
     /// Records one sample of each of `containers`, which are given by name and by the id of the container or pod.
-    pub fn record(&self, trial: &Trial<'_>, at: u64, containers: impl Iterator<Item = (String, String)>) {
+    pub fn record(
+        &self,
+        trial: &Trial<'_>,
+        at: TrialTime,
+        containers: impl Iterator<Item = (String, String)>,
+    ) {
         let state = &mut *lock(&self.0);
         let containers: Vec<_> = containers.take(MAX_CONTAINERS).collect();
         let is_unknown = |name: &String| {

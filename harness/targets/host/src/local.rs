@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_config::{Service, Url};
 use tally_core::{Capabilities, Context as _};
-use tally_history::{Doubt, FaultRecord};
+use tally_history::{Doubt, FaultRecord, TrialTime};
 use tally_load::{RoutingTable, ServiceClient, TargetNode};
 use tally_programs::last_lines;
 use tally_proxy::Shortage;
@@ -216,7 +216,7 @@ fn fault_to_blame(faults: &[FaultRecord], is_single_node: bool) -> Option<&Fault
     } else {
         None
     };
-    let survived_until = last_healed.map_or(0, |fault| fault.planned);
+    let survived_until = last_healed.map_or(TrialTime::START, |fault| fault.planned);
     let unhealed = effective().filter(|fault| fault.healed.is_none() && fault.planned >= survived_until);
     let fault = most_disruptive(unhealed).or_else(|| effective().next_back())?;
     // A single node that has failed ever since an earlier fault was broken by that one.
@@ -249,10 +249,10 @@ mod tests {
         for kinds in [["slow", "kill"], ["kill", "slow"], ["partition", "kill"]] {
             let faults = kinds.map(|kind| FaultRecord {
                 effective: Some(Effect {
-                    at: 1,
+                    at: TrialTime(1),
                     evidence: String::new(),
                 }),
-                ..FaultRecord::planned(kind, kind, "store", 1, 0)
+                ..FaultRecord::planned(kind, kind, "store", TrialTime(1), Duration::ZERO)
             });
             assert_eq!(fault_to_blame(&faults, true).unwrap().name, "kill");
         }
@@ -261,15 +261,15 @@ mod tests {
     #[test]
     fn a_single_node_was_broken_by_the_first_fault_from_which_it_never_recovered() {
         let faults = [("kill", 1), ("disk-fail", 2), ("pause", 3)].map(|(name, at)| {
-            let mut fault = FaultRecord::planned(name, name, "store", at, 0);
+            let mut fault = FaultRecord::planned(name, name, "store", TrialTime(at), Duration::ZERO);
             fault.effective = Some(Effect {
-                at,
+                at: TrialTime(at),
                 evidence: String::new(),
             });
             fault.healed.clone_from(&fault.effective);
             fault
                 .failing_by_load
-                .extend((at > 1).then(|| ("write".to_owned(), 9)));
+                .extend((at > 1).then(|| ("write".to_owned(), TrialTime(9))));
             fault
         });
         assert_eq!(fault_to_blame(&faults, true).unwrap().name, "disk-fail");

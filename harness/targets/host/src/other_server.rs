@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use tally_config::{Program, Service};
-use tally_history::{Doubt, FaultRecord, RecordedKind};
+use tally_history::{Doubt, FaultRecord, RecordedKind, TrialTime};
 use tally_trial::TrialError;
 
 /// The local address of the URL on which a server already listens. That may be a proxy in front of the program, unless
@@ -40,7 +40,11 @@ pub(crate) fn find(service: &Service, addresses: &[SocketAddr]) -> Result<Option
 /// shows that the server at `address` passes the load on.
 pub(crate) fn review_faults(address: SocketAddr, faults: &mut [FaultRecord]) -> bool {
     let is_noticed = |fault: &FaultRecord| {
-        let has_outage = fault.aftermath.proven_by_load.values().any(|until| *until > 0);
+        let has_outage = fault
+            .aftermath
+            .proven_by_load
+            .values()
+            .any(|until| *until > TrialTime::START);
         // Any other fault may have reached that server itself.
         let mut others = faults.iter().filter(|other| !hits_program(other));
         hits_program(fault) && has_outage && !others.any(|other| overlap(fault, other))
@@ -97,13 +101,14 @@ mod tests {
 
     /// A fault of five time units.
     fn fault(kind: &str, at: u64, has_outage: bool) -> FaultRecord {
+        let (at, length) = (TrialTime(at), Duration::from_nanos(5));
         let seen = |at| {
             let evidence = String::new();
             Some(Effect { at, evidence })
         };
-        let mut fault = FaultRecord::planned(kind, kind, "store", at, 5);
-        (fault.requested, fault.effective, fault.healed) = (Some(at), seen(at), seen(at + 5));
-        (fault.aftermath.proven_by_load).extend(has_outage.then(|| ("write".to_owned(), at + 5)));
+        let mut fault = FaultRecord::planned(kind, kind, "store", at, length);
+        (fault.requested, fault.effective, fault.healed) = (Some(at), seen(at), seen(at + length));
+        (fault.aftermath.proven_by_load).extend(has_outage.then(|| ("write".to_owned(), at + length)));
         fault
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
@@ -145,19 +145,14 @@ fn conditions(status: &Value) -> Vec<HpaCondition> {
 }
 
 /// The age of the oldest of the pods' latest samples, in nanoseconds; none without permission or data.
-async fn oldest_sample_age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
+async fn oldest_sample_age(samples: &Api<DynamicObject>, labels: &str) -> Option<Duration> {
     let list = samples.list(&ListParams::default().labels(labels)).await.ok()?;
     let sample_times = list
         .items
         .iter()
         .filter_map(|pod| pod.data["timestamp"].as_str()?.parse().ok());
     let oldest: k8s_openapi::jiff::Timestamp = sample_times.min()?;
-    u64::try_from(
-        k8s_openapi::jiff::Timestamp::now()
-            .duration_since(oldest)
-            .as_nanos(),
-    )
-    .ok()
+    Duration::try_from(k8s_openapi::jiff::Timestamp::now().duration_since(oldest)).ok()
 }
 
 /// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.

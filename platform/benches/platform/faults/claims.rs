@@ -184,7 +184,7 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
                 .summary
                 .seconds
                 .iter()
-                .filter(|second| second.second < fault.planned / 1_000_000_000);
+                .filter(|second| second.second < fault.planned.second());
             let answered: u64 = before.clone().map(|second| second.answered).sum();
             answered.saturating_sub(before.map(|second| second.completed).sum())
         })

@@ -2,8 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_history::reversals;
+use tally_history::{TrialTime, reversals};
 use tally_model::{HoldReason, Layer, Observation, SetId, Step};
+
+/// When `event` happened. It must be in trial time, as the events of a trial's record are.
+pub const fn observed_at(event: &Observation) -> TrialTime {
+    TrialTime(event.at.as_nanos())
+}
 
 /// When sets changed their view: the first replica of a set that enters a view counts, and the view an epoch opens with does not.
 pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
@@ -30,12 +35,12 @@ pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
 }
 
 /// The times at which any layer's policy changed direction; none if the platform reported no events at all.
-pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<u64>> {
+pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<TrialTime>> {
     let decisions_of = |layer: Layer| {
         let decisions = events
             .iter()
             .filter(move |event| event.step == Step::Decision && event.operation == Some(layer));
-        decisions.filter_map(|event| Some((event.at.as_nanos(), event.value?)))
+        decisions.filter_map(|event| Some((observed_at(event), event.value?)))
     };
     let layers: BTreeSet<Layer> = events.iter().filter_map(|event| event.operation).collect();
     let all = layers

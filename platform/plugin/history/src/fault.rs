@@ -51,13 +51,23 @@ impl PlatformFault for FaultRecord {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use tally_history::TrialTime;
+
     use super::*;
 
     #[test]
     fn an_idle_victim_survives_its_stored_form() {
-        let mut fault = FaultRecord::planned("crash", "kill", "worker", 0, 1);
+        let mut fault = FaultRecord::planned(
+            "crash",
+            "kill",
+            "worker",
+            TrialTime::START,
+            Duration::from_nanos(1),
+        );
         fault.effective = Some(tally_history::Effect {
-            at: 0,
+            at: TrialTime::START,
             evidence: "gone".into(),
         });
         assert!(!fault.has_idle_victim());

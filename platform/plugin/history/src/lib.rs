@@ -61,6 +61,7 @@ mod tasks;
 
 pub use audit_result::AuditResult;
 pub use checker::{Audit, HttpAuditor, PENDING_STATUS};
+pub use events::observed_at;
 pub use fault::PlatformFault;
 pub use files::{KindConditions, PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLE_TIME, HpaFact, HpaLine};

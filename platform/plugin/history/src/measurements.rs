@@ -2,7 +2,7 @@
 
 use tally_history::{
     Function, Measurements, Metric, Plugin, PluginLine, Quantiles, Result, Row, Sample, Summary, Tail,
-    TrialReader, TrialWriter, Window, WindowSummary, histogram_of, read_history,
+    TrialReader, TrialTime, TrialWriter, Window, WindowSummary, histogram_of, read_history,
 };
 use tally_model::{Observation, PlatformConfig};
 
@@ -111,7 +111,7 @@ impl Measurements for PlatformMeasurements {
         let changes = self
             .view_changes
             .iter()
-            .filter(|at| Window::any_contains(&window.spans, **at));
+            .filter(|at| Window::any_contains(&window.spans, TrialTime(**at)));
         window.extra.set("view_changes", &changes.count());
         let dead_lettered = rows
             .iter()
@@ -133,11 +133,11 @@ impl Measurements for PlatformMeasurements {
         let inside = self
             .waits
             .iter()
-            .filter(|waits| Window::any_contains(spans, waits.intended));
+            .filter(|waits| Window::any_contains(spans, TrialTime(waits.intended)));
         Some(inside.map(time_of).collect())
     }
 
-    fn number(&self, function: Function, metric: Metric, spans: &[Window], end: u64) -> Option<f64> {
+    fn number(&self, function: Function, metric: Metric, spans: &[Window], end: TrialTime) -> Option<f64> {
         let members_per_set = self.config.as_ref().map(PlatformConfig::members_per_set);
         let scaling = PlatformScaling::new(
             self.samples.clone(),

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_history::Reaction;
+use tally_history::{Reaction, TrialTime};
 use tally_model::{ByLayer, Layer, NodeId, Observation, SetId, Step};
 
 /// The nine stages, in the order in which they come.
@@ -120,10 +120,10 @@ impl ScaleUp {
 
     pub(crate) fn reaction(&self) -> Reaction {
         Reaction {
-            begin: self.begin(),
-            rise: self.at(Stage::Onset),
-            decided: self.at(Stage::Decision),
-            served: self.at(Stage::FirstAnswer),
+            begin: TrialTime(self.begin()),
+            rise: self.at(Stage::Onset).map(TrialTime),
+            decided: self.at(Stage::Decision).map(TrialTime),
+            served: self.at(Stage::FirstAnswer).map(TrialTime),
             // An overload that ended before any capacity was added has no delay.
             is_open: self.at(Stage::BacklogDrained).is_none(),
         }

@@ -4,7 +4,7 @@
 //! Times inside a [`CertifiedTask`] are the platform's: only their differences are used.
 
 use serde::{Deserialize, Serialize};
-use tally_history::{End, Extra, PluginLine, Row, Sample, Timing};
+use tally_history::{End, Extra, PluginLine, Row, Sample, Timing, TrialTime};
 use tally_model::{CertifiedTask, Failure, Layer, Outcome, PlatformConfig, RequestId, SetRecord};
 
 use crate::http_call::HttpCall;
@@ -52,12 +52,12 @@ impl Operation {
             (None, _) => End::Unanswered,
         };
         let timing = Timing {
-            sent: self.sent,
-            first_byte: self.first_byte,
-            done: self.done,
+            sent: self.sent.map(TrialTime),
+            first_byte: self.first_byte.map(TrialTime),
+            done: self.done.map(TrialTime),
             gave_up: None,
         };
-        let mut row = Row::new(self.intended, timing, end);
+        let mut row = Row::new(TrialTime(self.intended), timing, end);
         row.accepted = self.accepted;
         row.retried = self.attempts > 1;
         if self.outcome == Some(Outcome::Error(Failure::DeadLettered)) {
@@ -244,7 +244,7 @@ const LAYERS: usize = Layer::NAMED.len();
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LayerSample {
     /// When the sample was taken.
-    pub at: u64,
+    pub at: TrialTime,
     /// Tasks that wait in the queue.
     pub visible: [u64; LAYERS],
     /// Tasks that were handed out and are not answered yet.

@@ -1,6 +1,6 @@
 //! The platform's scaling metrics, from its samples and observations.
 
-use tally_history::{Function, Metric, Sample, Scaling, Summary, Window};
+use tally_history::{Function, Metric, Sample, Scaling, Summary, TrialTime, Window};
 use tally_model::{Observation, Step};
 
 use crate::events::policy_reversals;
@@ -30,7 +30,7 @@ impl PlatformScaling {
             scale_ups_of(summary),
             events,
             None,
-            summary.seconds.len() as u64 * 1_000_000_000,
+            TrialTime::from_secs(summary.seconds.len() as u64),
         )
     }
 
@@ -40,7 +40,7 @@ impl PlatformScaling {
         scale_ups: Vec<ScaleUp>,
         events: &[Observation],
         pods_per_set: Option<u32>,
-        end: u64,
+        end: TrialTime,
     ) -> Self {
         let spares_event = events.iter().rfind(|event| event.step == Step::SparesKept);
         let spare_pods = spares_event.and_then(|event| event.value).unwrap_or(0.0);
@@ -111,19 +111,19 @@ impl PlatformScaling {
         let overloads = self
             .scale_ups
             .iter()
-            .filter(|overload| Window::any_contains(spans, overload.begin()));
+            .filter(|overload| Window::any_contains(spans, TrialTime(overload.begin())));
         let periods = overloads.flat_map(|overload| self.backlogs_of(overload, self.common.end_of(spans)));
-        Some(periods.map(|period| period.to - period.from).sum::<u64>() as f64)
+        Some(periods.map(Window::nanos).sum::<u64>() as f64)
     }
 
     /// The periods of an overload in which tasks were queued. One that never drained lasts until `end`.
     ///
     /// The threshold also counts tasks in service, so a layer that keeps up can be above it with an empty queue.
-    pub fn backlogs_of(&self, overload: &ScaleUp, end: u64) -> Vec<Window> {
-        let Some(mut from) = overload.at(Stage::OverThreshold) else {
+    pub fn backlogs_of(&self, overload: &ScaleUp, end: TrialTime) -> Vec<Window> {
+        let Some(mut from) = overload.at(Stage::OverThreshold).map(TrialTime) else {
             return Vec::new();
         };
-        let end = overload.at(Stage::BacklogDrained).unwrap_or(end);
+        let end = overload.at(Stage::BacklogDrained).map_or(end, TrialTime);
 
         // A sample stands for the time since the one before it.
         let mut samples = self.samples[self.samples.partition_point(|sample| sample.at <= from)..].iter();

@@ -1,7 +1,9 @@
 //! The rules for HTTP requests to functions, each on a history with one planted defect.
 
 use tally_checkers::{CheckReport, Options, Safety};
-use tally_history::{Cause, Completion, FrameWriter, Op, RequestRecord, Status, Timing, TrialReader};
+use tally_history::{
+    Cause, Completion, FrameWriter, Op, RequestRecord, Status, Timing, TrialReader, TrialTime,
+};
 use tally_model::{Failure, Outcome, RequestId};
 use tally_platform_history::{
     Audit, CertificateCheck, Comparison, Found, HistoryLine, HttpCall, Obstacle, RequestOutcome, registry,
@@ -28,8 +30,8 @@ fn check(requests: &[Request]) -> CheckReport {
     let mut history = FrameWriter::create(&trial.history_path()).unwrap();
     for (n, (response, found)) in (0..).zip(requests) {
         let timing = Timing {
-            sent: Some(1),
-            done: response.ok().map(|_| 2),
+            sent: Some(TrialTime(1)),
+            done: response.ok().map(|_| TrialTime(2)),
             ..Timing::default()
         };
         let (outcome, cause) = match *response {
@@ -38,7 +40,7 @@ fn check(requests: &[Request]) -> CheckReport {
             Err(cause) => (RequestOutcome::Unknown, Some(cause)),
         };
         let record = RequestRecord {
-            op: Op::new(n, 0, "GET /fn/api", 0),
+            op: Op::new(n, 0, "GET /fn/api", TrialTime::START),
             done: Completion {
                 cause,
                 ..Completion::new(outcome, response.ok().map(Status::Http), timing)

@@ -9,7 +9,8 @@ use std::fs;
 
 use crate::requests::{MILLI, analyze, answered, trial};
 use tally_history::{
-    FrameWriter, Function, Metric, Plugin as _, Sample, Tail, TrialReader, Window, fold_frames, parse_line,
+    FrameWriter, Function, Metric, Plugin as _, Sample, Tail, TrialReader, TrialTime, Window, fold_frames,
+    parse_line,
 };
 use tally_model::{Outcome, RequestId};
 use tally_platform_history::metric::{CRITICAL_PATH, DAG_WAIT, QUEUE_WAIT};
@@ -189,8 +190,8 @@ fn waits_are_reported_per_request() {
         assert_eq!(found, Some(expected), "{function}({})", metric.name());
     }
     let late = Window {
-        from: 2_000,
-        to: 3_000,
+        from: TrialTime(2_000),
+        to: TrialTime(3_000),
     };
     assert_eq!(
         analysis.summary(late).number(Function::Min, QUEUE_WAIT, ""),

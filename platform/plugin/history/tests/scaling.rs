@@ -1,6 +1,6 @@
 //! Scaling metrics from hand-made samples, observations and sizes.
 
-use tally_history::{Function, Metric, Window};
+use tally_history::{Function, Metric, TrialTime, Window};
 use tally_model::{Instant, Layer, Observation, Step};
 use tally_platform_history::metric::{BACKLOG_TIME, QUEUE_DEPTH, SET_SECONDS};
 use tally_platform_history::{LayerSample, PlatformScaling, ScaleUp};
@@ -10,15 +10,15 @@ const WHOLE: &[Window] = &[Window::ALWAYS];
 
 fn window(from: u64, to: u64) -> [Window; 1] {
     [Window {
-        from: from * SECOND,
-        to: to * SECOND,
+        from: TrialTime::from_secs(from),
+        to: TrialTime::from_secs(to),
     }]
 }
 
 /// One set serves from 0 s, a second one starts at 10 s and is gone at 30 s; at 20 s nine tasks wait.
 fn samples() -> Vec<LayerSample> {
     let sample = |(at, waiting, ready, starting): (u64, u64, u32, u32)| LayerSample {
-        at: at * SECOND,
+        at: TrialTime::from_secs(at),
         visible: [waiting, 1, 0, 0, 0, 0],
         ready: [ready, 0, 0, 0, 0, 0],
         starting: [0, starting, 0, 0, 0, 0],
@@ -53,7 +53,13 @@ fn scale_up(stages: [Option<u64>; 9]) -> ScaleUp {
 }
 
 fn platform(samples: &[LayerSample], scale_ups: &[ScaleUp], events: &[Observation]) -> PlatformScaling {
-    PlatformScaling::new(samples.to_vec(), scale_ups.to_vec(), events, Some(5), 40 * SECOND)
+    PlatformScaling::new(
+        samples.to_vec(),
+        scale_ups.to_vec(),
+        events,
+        Some(5),
+        TrialTime::from_secs(40),
+    )
 }
 
 /// Cost is the area under the number of sets, and depth is summed over all layers; both cover only the window.

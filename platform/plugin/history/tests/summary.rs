@@ -7,31 +7,36 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::requests::{MILLI, analyze, answered, trial};
 use tally_history::Function::{self, Avg, Count, Max, Median, Min, Rate, Value};
-use tally_history::{Effect, FaultRecord, Metric, Sample, TrialReader, Window};
+use tally_history::{Effect, FaultRecord, Metric, Sample, TrialReader, TrialTime, Window};
 use tally_platform_history::metric::{
     CRITICAL_PATH, DAG_WAIT, DEAD_LETTERED, QUEUE_DEPTH, SET_SECONDS, TIME_TO_DETECT, UNEXPECTED,
     VIEW_CHANGES,
 };
 use tally_platform_history::{LayerSample, Operation, PlatformWriter as _, RequestOutcome};
 
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MILLI)
+}
+
 /// A kill that lasts from 1 s to 2 s. Its impact window begins with the requests that it catches in flight.
 fn kill() -> FaultRecord {
     let effect = |at: u64| {
         Some(Effect {
-            at: at * MILLI,
+            at: ms(at),
             evidence: "seen".into(),
         })
     };
     FaultRecord {
-        requested: Some(990 * MILLI),
+        requested: Some(ms(990)),
         effective: effect(1000),
         detected: effect(1400),
         recovered: effect(1900),
         healed: effect(2000),
-        ..FaultRecord::planned("kill", "kill", "worker", 900 * MILLI, 1000 * MILLI)
+        ..FaultRecord::planned("kill", "kill", "worker", ms(900), Duration::from_secs(1))
     }
 }
 
@@ -79,8 +84,8 @@ fn summary_matches_a_known_history() {
     let trial = known_trial(root.path());
     let analysis = analyze(&trial, 2);
     let summary = analysis.summary(Window {
-        from: 500 * MILLI,
-        to: u64::MAX,
+        from: ms(500),
+        to: TrialTime::NEVER,
     });
     let near = |found: Option<f64>, expected: f64| {
         let found = found.unwrap();
@@ -125,8 +130,8 @@ fn summary_matches_a_known_history() {
     assert!((99 * MILLI..101 * MILLI).contains(&summary.seconds[1].p50));
 
     let again = analyze(&trial, 1).summary(Window {
-        from: 500 * MILLI,
-        to: u64::MAX,
+        from: ms(500),
+        to: TrialTime::NEVER,
     });
     assert_eq!(
         serde_json::to_string(&summary).unwrap(),
@@ -146,7 +151,7 @@ fn fault_metrics_aggregate_over_the_selected_faults() {
         let fault = FaultRecord {
             name: name.into(),
             detected: Some(Effect {
-                at: detected * MILLI,
+                at: ms(detected),
                 evidence: "seen".into(),
             }),
             recovered: (name != "c").then(|| kill().recovered).flatten(),
@@ -192,7 +197,7 @@ fn memory_metrics_use_only_samples_in_the_window() {
         (5, [0, 0, 1000]),
     ] {
         let sample = Sample {
-            at: at * MILLI,
+            at: ms(at),
             rss,
             ..Sample::default()
         };
@@ -202,8 +207,8 @@ fn memory_metrics_use_only_samples_in_the_window() {
     let analysis = analyze(&reader, 1);
     let memory = |function: Function, from: u64, to: u64| {
         let window = Window {
-            from: from * MILLI,
-            to: to * MILLI,
+            from: ms(from),
+            to: ms(to),
         };
         let window = analysis.window("looks".into(), vec![window]);
         analysis.number(function, Metric::Rss, &window, None)
@@ -222,7 +227,7 @@ fn a_load_without_a_stated_end_lasts_until_its_last_response() {
     let analysis = analyze(&known_trial(root.path()), 1);
     assert_eq!(
         analysis.window(String::new(), vec![Window::ALWAYS]).length,
-        4009 * MILLI + 1
+        Duration::from_nanos(4009 * MILLI + 1)
     );
 }
 
@@ -236,7 +241,7 @@ fn queues_and_sets_come_from_the_samples() {
     }
     for (at, waiting) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
         let sample = LayerSample {
-            at: at * MILLI,
+            at: ms(at),
             visible: [0, waiting, 0, 0, 0, 0],
             ready: [1, 0, 0, 0, 0, 0],
             ..LayerSample::default()
@@ -256,7 +261,7 @@ fn queues_and_sets_come_from_the_samples() {
         (Value, Metric::ScaleFlaps, [1, 21], None),
         (Max, Metric::ScaleUpDelay, [1, 21], None),
     ] {
-        let [from, to] = seconds.map(|second| second * 1_000 * MILLI);
+        let [from, to] = seconds.map(TrialTime::from_secs);
         let window = analysis.window(String::new(), vec![Window { from, to }]);
         assert_eq!(
             analysis.number(function, metric, &window, None),

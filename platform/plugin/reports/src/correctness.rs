@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_history::Extra;
 use tally_model::Step;
-use tally_platform_history::Audit;
+use tally_platform_history::{Audit, observed_at};
 use tally_reports::{
     Correctness, Detail, Document, Layout, Table, Text, Tone, TrialReport, checker_lines, unit, violation_row,
 };
@@ -137,7 +137,7 @@ pub(crate) fn write_fallbacks(doc: &mut Document, trial: &TrialReport) {
             Some(format!(
                 "{} from {}",
                 event.set?,
-                unit::moment(event.at.as_nanos())
+                unit::moment(observed_at(event))
             ))
         })
         .collect();

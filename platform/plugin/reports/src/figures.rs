@@ -8,7 +8,7 @@ pub(crate) mod lost_node;
 
 use std::collections::BTreeMap;
 
-use tally_history::{Function, Metric, RunReader, TrialReader, Window, window_name};
+use tally_history::{Function, Metric, RunReader, TrialReader, TrialTime, Window, window_name};
 use tally_model::{Outcome, PlatformConfig};
 use tally_platform_history::{
     HistoryLine, KIND_TARGET, LayerSample, Operation, PlatformHistory, PlatformScaling,
@@ -235,7 +235,7 @@ pub(crate) fn platform_config(run: &ComparedRun) -> Option<PlatformConfig> {
 fn pod_time_per_answer(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let (measure, requests) = (trial.measure_phase()?, requests(run)?);
     let answered = requests.iter().filter_map(answered_at);
-    let answers = answered.filter(|at| measure.contains(*at)).count();
+    let answers = answered.filter(|at| measure.contains(TrialTime(*at))).count();
     (answers > 0).then_some(pod_seconds(run, trial)? * 1e9 / answers as f64)
 }
 
@@ -313,11 +313,11 @@ fn quiet_latencies(mut requests: Vec<Operation>, measure: Window) -> Vec<u64> {
     for request in requests {
         let previous = last_due.insert(request.load, request.intended);
         let is_after_quiet = previous.is_none_or(|previous| request.intended - previous >= QUIET_TIME);
-        if is_after_quiet && measure.contains(request.intended) {
+        if is_after_quiet && measure.contains(TrialTime(request.intended)) {
             latencies.push(
                 request
                     .done
-                    .unwrap_or(measure.to)
+                    .unwrap_or(measure.to.0)
                     .saturating_sub(request.intended),
             );
         }
@@ -345,8 +345,8 @@ mod tests {
             ..Operation::planned(0, load, "f(1)", second * SECOND)
         });
         let measure = Window {
-            from: 10 * SECOND,
-            to: 200 * SECOND,
+            from: TrialTime::from_secs(10),
+            to: TrialTime::from_secs(200),
         };
         assert_eq!(quiet_latencies(requests.into(), measure), [3, 5]);
     }

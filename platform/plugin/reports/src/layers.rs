@@ -1,7 +1,8 @@
 //! The layers over time: their queues, their worker sets, and where tasks spend their time.
 
+use tally_history::TrialTime;
 use tally_model::{Layer, Observation, Step};
-use tally_platform_history::{LayerSample, LayerTimes, layers};
+use tally_platform_history::{LayerSample, LayerTimes, layers, observed_at};
 use tally_reports::chart::{
     self, Axis, Chart, LegendEntry, Line, MAX_DATA_ROWS, Mark, Panel, Point, Style, Timeline, items_per_row,
 };
@@ -18,8 +19,8 @@ fn samples(trial: &TrialReport) -> Vec<LayerSample> {
 }
 
 /// The sample that holds at a time; none after the last one.
-pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> {
-    let next = trial.samples.partition_point(|sample| sample.at <= nanos);
+pub(crate) fn sample_at(trial: &TrialReport, at: TrialTime) -> Option<LayerSample> {
+    let next = trial.samples.partition_point(|sample| sample.at <= at);
     (next < trial.samples.len()).then(|| LayerSample::of(&trial.samples[next.saturating_sub(1)]))
 }
 
@@ -62,7 +63,7 @@ fn depth_chart(timeline: &Timeline, samples: &[LayerSample]) -> Result<Chart, Er
             .map(move |sample| (sample.visible[layer.index()], layer, sample.at))
     };
     let lines = layers().map(|layer| {
-        let points = depths(layer).map(|(depth, _, at)| (at as f64 / 1e9, Some(depth as f64)));
+        let points = depths(layer).map(|(depth, _, at)| (at.as_secs_f64(), Some(depth as f64)));
         Line::straight(Style::series(layer.index()), points.collect())
     });
 
@@ -150,7 +151,7 @@ fn sets_chart(
         let line = |style, count_sets: fn(&LayerSample, usize) -> u32| {
             let point = |sample: &LayerSample| {
                 (
-                    sample.at as f64 / 1e9,
+                    sample.at.as_secs_f64(),
                     Some(f64::from(count_sets(sample, layer.index()))),
                 )
             };
@@ -202,20 +203,20 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
         events
             .iter()
             .filter(move |event| event.step == step && event.operation == Some(layer))
-            .map(|event| (event.at.as_nanos(), event.value))
+            .map(|event| (observed_at(event), event.value))
             .collect::<Vec<_>>()
     };
-    let thinned = |marks: Vec<(u64, Option<f64>)>| {
+    let thinned = |marks: Vec<(TrialTime, Option<f64>)>| {
         let stride = items_per_row(marks.len(), MAX_MARKS);
         marks.into_iter().step_by(stride)
     };
     let decision_marks = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
         style: Style::Decision,
-        at: at as f64 / 1e9,
+        at: at.as_secs_f64(),
         value: value.unwrap_or(0.0),
     });
     // Drawn on the line: the number of ready sets that the next sample saw.
-    let ready_at = |at: u64| {
+    let ready_at = |at: TrialTime| {
         let next = samples
             .partition_point(|sample| sample.at < at)
             .min(samples.len().saturating_sub(1));
@@ -223,7 +224,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
     };
     let ready_marks = thinned(events_of(Step::SetReady)).map(|(at, _)| Mark {
         style: Style::Ready,
-        at: at as f64 / 1e9,
+        at: at.as_secs_f64(),
         value: f64::from(ready_at(at)),
     });
     decision_marks.chain(ready_marks).collect()
@@ -336,8 +337,8 @@ pub(crate) fn write_workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
 
     let end = chart::longest_trial_seconds(arms);
     let lines = |arm: &ArmTrials<'_>| {
-        let sets = chart::median_over_time(&arm.trials, end, &|trial, nanos| {
-            Some(sample_at(trial, nanos)?.total_sets())
+        let sets = chart::median_over_time(&arm.trials, end, &|trial, at| {
+            Some(sample_at(trial, at)?.total_sets())
         });
         [
             Line::stepped(Style::series(0), sets),

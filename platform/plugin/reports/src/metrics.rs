@@ -1,7 +1,7 @@
 //! The platform's own metrics in a comparison.
 
 use tally_history::Function::{Max, Value};
-use tally_history::{Metric, Window};
+use tally_history::{Metric, TrialTime, Window};
 use tally_model::Observation;
 use tally_platform_history::metric::{QUEUE_DEPTH, SET_SECONDS, TIME_TO_DETECT};
 use tally_platform_history::{PlatformScaling, scale_ups_of};
@@ -67,7 +67,7 @@ fn scale_up_delay(trial: &TrialReport) -> Option<f64> {
 fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
     let window = trial.measure_phase()?;
     let scaling = scaling(trial);
-    let mut backlogs: Vec<(u64, u64)> = scale_ups_of(&trial.summary)
+    let mut backlogs: Vec<(TrialTime, TrialTime)> = scale_ups_of(&trial.summary)
         .iter()
         .flat_map(|scale_up| scaling.backlogs_of(scale_up, window.to))
         .map(|period| (period.from, period.to))
@@ -77,7 +77,7 @@ fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
     let (mut total, mut counted_until) = (0, window.from);
     for (from, to) in backlogs {
         let to = to.min(window.to);
-        total += to.saturating_sub(from.max(counted_until));
+        total += to.nanos_since(from.max(counted_until));
         counted_until = counted_until.max(to);
     }
     (total > 0).then_some(total as f64)

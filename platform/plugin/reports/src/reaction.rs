@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use tally_history::Window;
+use tally_history::{TrialTime, Window};
 use tally_model::Layer;
 use tally_platform_history::{ScaleUp, Stage, scale_ups_of};
 use tally_reports::chart::{Axis, Chart, LegendEntry, Row, Rows, Style};
@@ -127,7 +127,7 @@ impl Reaction {
             all.extend(
                 scale_ups_of(&entry.trial.summary)
                     .into_iter()
-                    .filter(|episode| window.contains(episode.begin())),
+                    .filter(|episode| window.contains(TrialTime(episode.begin()))),
             );
         }
         let episodes: Vec<&ScaleUp> = all.iter().collect();
@@ -242,7 +242,7 @@ fn scale_up_row(scale_up: &ScaleUp) -> Vec<String> {
         (Some(from), Some(to)) => format!("{from} to {to}"),
         _ => "no reaction".into(),
     };
-    let onset = scale_up.at(Stage::Onset);
+    let onset = scale_up.at(Stage::Onset).map(TrialTime);
     let mut cells = vec![
         scale_up.operation.to_string(),
         sets,
@@ -254,7 +254,7 @@ fn scale_up_row(scale_up: &ScaleUp) -> Vec<String> {
             // Without a time since the onset, the cell shows the time in the trial.
             None => scale_up
                 .at(stage)
-                .map_or_else(|| "-".into(), |at| format!("at {}", unit::moment(at))),
+                .map_or_else(|| "-".into(), |at| format!("at {}", unit::moment(TrialTime(at)))),
         }
     }));
     cells

@@ -1,7 +1,7 @@
 //! Plugs the platform's sections into the reports.
 
 use serde_json::Value;
-use tally_history::{Extra, TrialReader};
+use tally_history::{Extra, TrialReader, TrialTime};
 use tally_platform_history::{PlatformFault as _, PlatformReader, view_changes};
 use tally_reports::{
     Arm, ArmTrials, Attachment, ComparedRun, Comparison, Detail, Document, Sections, Slot, Subject,
@@ -157,8 +157,8 @@ impl Sections for Platform {
         calibration::section(doc, comparison);
     }
 
-    fn ready_workers(&self, trial: &TrialReport, nanos: u64) -> Option<f64> {
-        layers::sample_at(trial, nanos).map(|sample| f64::from(sample.ready.iter().sum::<u32>()))
+    fn ready_workers(&self, trial: &TrialReport, at: TrialTime) -> Option<f64> {
+        layers::sample_at(trial, at).map(|sample| f64::from(sample.ready.iter().sum::<u32>()))
     }
 
     fn complete_trial(

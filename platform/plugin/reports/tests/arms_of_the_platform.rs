@@ -94,7 +94,7 @@ fn overlapping_backlogs_count_once() {
     let numbers = compare(&arms).numbers;
     let number = numbers.iter().find(|number| number.key == "backlog").unwrap();
     let medians: Vec<Option<f64>> = number.arms.iter().map(|arm| arm.median).collect();
-    let expected = second(1 + 6) + (end - second(51));
+    let expected = second(1 + 6) + (end.0 - second(51));
     assert_eq!(medians, [Some(expected as f64), None, None]);
 }
 

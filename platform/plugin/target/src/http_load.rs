@@ -13,7 +13,7 @@ use std::time::Duration;
 use tally_agents::Data;
 use tally_config::{Service, Url};
 use tally_core::Context as _;
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, TrialTime};
 use tally_load::{ServiceClient, scope};
 use tally_platform_config::{PlatformExperiment as _, http_layers};
 use tally_platform_history::{Found, PlatformWriter as _};
@@ -117,8 +117,8 @@ impl<'a> HttpLoad<'a> {
         for (receipt, audited) in receipts.iter().zip(audited) {
             let is_unanswered = matches!(audited.call.found, Found::Nothing | Found::Overdue);
             requests.push(Answered {
-                intended: receipt.intended,
-                done: (!is_unanswered).then_some(receipt.received),
+                intended: TrialTime(receipt.intended),
+                done: (!is_unanswered).then_some(TrialTime(receipt.received)),
                 sets: audited.set.into_iter().collect(),
             });
             trial.write(|writer| writer.http_call(audited.call));

@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tally_core::Context as _;
-use tally_history::SCHEMA_VERSION;
-use tally_history::Sample;
+use tally_history::{SCHEMA_VERSION, Sample, TrialTime};
 use tally_model::{Epoch, SetId, SetRecord};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::LayerSample;
@@ -68,7 +67,7 @@ impl<'a> Sampler<'a> {
 
         let status = Status::fetch(&mut self.client)?;
         // The requests above take time, so the sample is dated when the status has arrived.
-        sample.at = self.trial.start().elapsed();
+        sample.at = TrialTime(self.trial.start().elapsed());
         sample.pending = status.pending;
         for layer in status.layers {
             // The layers of all functions share one position, so their counts are added up.

@@ -2,7 +2,7 @@
 //!
 //! Operations take milliseconds and may be minutes apart, so events are evenly spaced in their order.
 
-use tally_history::{FaultRecord, Step};
+use tally_history::{FaultRecord, Step, TrialTime};
 
 use super::{CHAR_WIDTH, Clock, HEIGHTS_FROM_CONTENT, LINE_HEIGHT, Svg, operation_label, wrap};
 use crate::chart::faults::Band;
@@ -22,9 +22,9 @@ struct Fault<'a> {
     /// Only its label and style are used, not its times.
     band: Band,
     name: &'a str,
-    from: u64,
-    /// When it was healed, or `u64::MAX` if it never was.
-    to: u64,
+    from: TrialTime,
+    /// When it was healed, or `TrialTime::NEVER` if it never was.
+    to: TrialTime,
 }
 
 struct Layout<'a> {
@@ -34,7 +34,7 @@ struct Layout<'a> {
     blamed: Option<&'a Step>,
     faults: Vec<Fault<'a>>,
     /// All times, sorted.
-    events: Vec<u64>,
+    events: Vec<TrialTime>,
     clock: Clock,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
         }
     }
 
-    let mut events: Vec<u64> = steps
+    let mut events: Vec<TrialTime> = steps
         .iter()
         .flat_map(|step| [step.sent, step.done])
         .flatten()
@@ -70,7 +70,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
         let to = fault
             .healed
             .as_ref()
-            .map_or(u64::MAX, |healed| healed.at.max(from));
+            .map_or(TrialTime::NEVER, |healed| healed.at.max(from));
         (from <= last_event? && first_event? <= to).then(|| Fault {
             band: Band::of(index, fault, 0.0),
             name: &fault.name,
@@ -83,7 +83,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
         faults
             .iter()
             .flat_map(|fault| [fault.from, fault.to])
-            .filter(|at| *at < u64::MAX),
+            .filter(|at| *at < TrialTime::NEVER),
     );
     events.sort_unstable();
     events.dedup();
@@ -155,7 +155,7 @@ impl Layout<'_> {
             4
         };
         // Each event gets an equal share of the width, and is drawn in the middle of it.
-        let x_of = |at: u64| {
+        let x_of = |at: TrialTime| {
             let place = self.events.partition_point(|event| *event < at) as i32;
             (left_margin + (width - left_margin) * (2 * place + 1) / (2 * self.events.len().max(1) as i32))
                 .min(width - 4)
@@ -171,9 +171,9 @@ impl Layout<'_> {
                 foreground.text("f-t", 0, y + LINE_HEIGHT, "final read");
             }
             for step in track {
-                let from = x_of(step.sent.or(step.done).unwrap_or(0));
+                let from = x_of(step.sent.or(step.done).unwrap_or(TrialTime::START));
                 // An operation that never completed runs to the right edge.
-                let to = x_of(step.done.unwrap_or(u64::MAX));
+                let to = x_of(step.done.unwrap_or(TrialTime::NEVER));
                 let lines = wrap(&self.label(step), width - left_margin - 4);
                 let longest_line = lines
                     .iter()

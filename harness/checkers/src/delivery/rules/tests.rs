@@ -31,8 +31,8 @@ enum Defect {
 
 fn record(id: u32, load: u16, sent: u64, done: Option<u64>, messages: Messages) -> RequestRecord {
     let timing = Timing {
-        sent: Some(sent),
-        done,
+        sent: Some(TrialTime(sent)),
+        done: done.map(TrialTime),
         ..Timing::default()
     };
     let outcome = if done.is_some() {
@@ -43,7 +43,7 @@ fn record(id: u32, load: u16, sent: u64, done: Option<u64>, messages: Messages) 
     RequestRecord {
         op: Op {
             step: Some(0),
-            ..Op::new(id.into(), load, "", sent)
+            ..Op::new(id.into(), load, "", TrialTime(sent))
         },
         done: Completion {
             messages: Some(Box::new(messages)),
@@ -56,9 +56,10 @@ fn record(id: u32, load: u16, sent: u64, done: Option<u64>, messages: Messages) 
 fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
     let random = &mut Random(seed);
     let from = (2_000 + random.below(2_000)) * MS;
+    let to = from + (100 + random.below(3_000)) * MS;
     let fault = Window {
-        from,
-        to: from + (100 + random.below(3_000)) * MS,
+        from: TrialTime(from),
+        to: TrialTime(to),
     };
     let (is_kill, is_http, replays) = (random.below(2) == 0, random.below(2) == 0, random.below(2) == 0);
     let (lag, gap) = ((1 + random.below(900)) * MS, (20 + random.below(40)) * MS);
@@ -68,23 +69,20 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
         loses_none: true,
         duplicates_none: true,
         fifo: true,
-        within: 1_000 * MS,
+        within: Duration::from_secs(1),
     };
     // When what was begun at one time and takes until another is done. A pause delays it, and a kill loses it.
-    let finish = |begun: u64, done: u64| match (has_fault(&[fault], begun, done), is_kill) {
-        (false, _) => Some(done),
-        (true, false) => Some(done.max(fault.to) + fault.length().min(done.saturating_sub(fault.from))),
-        (true, true) => None,
-    };
+    let finish =
+        |begun: u64, done: u64| match (has_fault(&[fault], TrialTime(begun), TrialTime(done)), is_kill) {
+            (false, _) => Some(done),
+            (true, false) => Some(done.max(to) + (to - from).min(done.saturating_sub(from))),
+            (true, true) => None,
+        };
 
     let mut records = Vec::new();
     let mut published = Vec::new();
     for (id, sent) in (0..).zip((0..END).step_by(gap as usize)) {
-        let socket = (!is_http).then_some(if is_kill && sent > fault.from {
-            9_001
-        } else {
-            9_000
-        });
+        let socket = (!is_http).then_some(if is_kill && sent > from { 9_001 } else { 9_000 });
         let facts = Messages {
             sent: Some(id),
             socket,
@@ -102,7 +100,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
     }
 
     let lives = if is_kill {
-        vec![(0, fault.from), (fault.to, END)]
+        vec![(0, from), (to, END)]
     } else {
         vec![(0, END)]
     };
@@ -116,7 +114,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
             .copied()
             .filter(|(_, at)| (subscribed..end).contains(at))
         {
-            let is_late = at > fault.to + 2_000 * MS;
+            let is_late = at > to + 2_000 * MS;
             match defect.filter(|_| is_late) {
                 Some(Defect::FallsSilent) => {}
                 Some(Defect::DropsAtTheEnd) if id % 7 == 0 && at > END - 1_000 * MS => {}
@@ -136,7 +134,7 @@ fn simulate(seed: u64, defect: Option<Defect>) -> Findings {
             let facts = Messages {
                 socket: Some(number),
                 is_answered: true,
-                heard: heard.drain(..count).collect(),
+                heard: heard.drain(..count).map(|(id, at)| (id, TrialTime(at))).collect(),
                 ..Messages::default()
             };
             records.push(record(id, 1, sent, done, facts));

@@ -1,7 +1,9 @@
 //! Failovers and the kubelet's back-off, without a cluster.
 
+use std::time::Duration;
+
 use tally_config::Experiment;
-use tally_history::{ClusterSummary, Effect, FaultRecord, RoleObservation, RolePeriod, Victim};
+use tally_history::{ClusterSummary, Effect, FaultRecord, RoleObservation, RolePeriod, TrialTime, Victim};
 
 use super::parse;
 use crate::hunt::backoff::Backoff;
@@ -30,9 +32,9 @@ fn node(index: usize) -> String {
 }
 
 fn hit(kind: &str, index: usize) -> FaultRecord {
-    let mut record = FaultRecord::planned(kind, kind, "", 0, 0);
+    let mut record = FaultRecord::planned(kind, kind, "", TrialTime::START, Duration::ZERO);
     record.effective = Some(Effect {
-        at: 0,
+        at: TrialTime::START,
         evidence: String::new(),
     });
     record.scope.victims.push(Victim {

@@ -9,8 +9,8 @@ fn served(requests: impl IntoIterator<Item = (u16, u64)>) -> Vec<Request> {
         step: Some(step),
         node: None,
         is_cut_off: false,
-        due: due * MILLISECOND,
-        end: (due + 1) * MILLISECOND,
+        due: ms(due),
+        end: ms(due + 1),
         served: true,
     };
     requests.into_iter().map(request).collect()
@@ -43,7 +43,7 @@ fn a_load_goes_on_until_each_required_step_has_worked_after_the_fault() {
         let mut timeline = recorded(&served(before.into_iter().chain(after.clone())));
         timeline.contract.loads[0].required_steps = required;
         assert_eq!(
-            !timeline.undecided_loads(&faults, 0).is_empty(),
+            !timeline.undecided_loads(&faults, Duration::ZERO).is_empty(),
             is_open,
             "{after:?}"
         );
@@ -55,10 +55,10 @@ fn a_load_goes_on_until_each_required_step_has_worked_after_the_fault() {
 fn a_load_that_was_to_end_before_the_fault_stays_over_and_proves_nothing() {
     let faults = explained(&[(6_000, 7_000)], &[]);
     // It ends by its stages, or with the last of its iterations.
-    for end in [Some(3_000 * MILLISECOND), None] {
+    for end in [Some(ms(3_000)), None] {
         let mut timeline = recorded(&served([(0, 0), (1, 2_000)]));
         timeline.contract.loads[0].end = end;
-        assert!(timeline.undecided_loads(&faults, 0).is_empty());
+        assert!(timeline.undecided_loads(&faults, Duration::ZERO).is_empty());
         let outages = timeline.outages(&faults);
         assert_eq!(
             (outages[0].sign, outages[0].row.lapse),
@@ -77,7 +77,7 @@ fn the_requests_under_a_fault_that_lasts_as_long_as_the_load_are_its_evidence() 
         kind.clone_into(&mut faults[0].kind);
         let timeline = recorded(&load(0, 50, failing(0..0)));
         assert_eq!(
-            !timeline.undecided_loads(&faults, 0).is_empty(),
+            !timeline.undecided_loads(&faults, Duration::ZERO).is_empty(),
             is_open,
             "{kind}"
         );
@@ -100,7 +100,7 @@ fn a_load_goes_on_only_while_its_outage_is_open() {
     ] {
         let requests = [load(0, 20, failing(2_000..until)), load(1, 20, failing(0..0))];
         let faults = explained(&[(2_000, healed)], &requests);
-        let open = recorded(&requests.concat()).undecided_loads(&faults, 0);
+        let open = recorded(&requests.concat()).undecided_loads(&faults, Duration::ZERO);
         assert_eq!(open, expected, "{healed} {until}");
     }
 }
@@ -125,13 +125,13 @@ fn errors_under_a_long_fault_have_to_be_seen_to_end() {
             record.done.session_expired = is_denial && !request.served;
             timeline.add(Line::Request(&record));
         }
-        assert_eq!(timeline.undecided_loads(&faults, 0), [0]);
+        assert_eq!(timeline.undecided_loads(&faults, Duration::ZERO), [0]);
         assert_eq!(timeline.outages(&faults)[0].row.lapse, Some(Lapse::Unobserved));
 
         for request in served((10_000..11_000).step_by(10).map(|due| (0, due))) {
             timeline.add(Line::Request(&request.record()));
         }
-        assert!(timeline.undecided_loads(&faults, 0).is_empty());
+        assert!(timeline.undecided_loads(&faults, Duration::ZERO).is_empty());
         assert!(timeline.outages(&faults).is_empty());
     }
 }
@@ -143,7 +143,7 @@ fn a_load_goes_on_until_its_successes_after_the_fault_are_no_luck() {
     for (before, after, is_open) in [(50, 19, true), (50, 20, false), (8, 11, true), (8, 12, false)] {
         let times = (0..before).chain(96..96 + after);
         let timeline = recorded(&served(times.map(|tenths| (0, 100 * tenths))));
-        let open = timeline.undecided_loads(&faults, 0);
+        let open = timeline.undecided_loads(&faults, Duration::ZERO);
         assert_eq!(!open.is_empty(), is_open, "{before} {after}");
     }
 }
@@ -154,7 +154,7 @@ fn a_load_goes_on_after_a_single_error_that_its_fault_excuses() {
     // One error in 16 requests may well be followed by 34 successes, but hardly one in four by 46.
     for (failure, is_open) in [(9_060, false), (9_300, true), (9_900, true)] {
         let timeline = recorded(&load(0, 20, |due| (due + 2, due != failure)));
-        let open = timeline.undecided_loads(&faults, 0);
+        let open = timeline.undecided_loads(&faults, Duration::ZERO);
         assert_eq!(!open.is_empty(), is_open, "{failure}");
     }
 }
@@ -187,7 +187,10 @@ fn a_node_that_never_served_is_not_excused_by_a_fault_from_the_start() {
         // The only user of the other node sends one request, so the load keeps its budget.
         (requests[5].node, requests[5].served) = (Some(0), is_served);
         let timeline = recorded(&requests);
-        assert_eq!(timeline.undecided_loads(&faults, 0).is_empty(), is_served);
+        assert_eq!(
+            timeline.undecided_loads(&faults, Duration::ZERO).is_empty(),
+            is_served
+        );
         assert_eq!(timeline.outages(&faults).is_empty(), is_served);
     }
 }

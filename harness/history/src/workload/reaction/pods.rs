@@ -1,23 +1,25 @@
 //! Which stages of startup a workload's pods reached, and when.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::{WorkloadRise, WorkloadStage};
+use crate::time::TrialTime;
 use crate::window::Window;
-use crate::workload::{PodState, WorkloadFact, WorkloadLine, trial_time};
+use crate::workload::{PodState, WorkloadFact, WorkloadLine};
 
-/// Watches of different objects may report simultaneous events out of order by up to this many nanoseconds.
-const MAX_WATCH_SKEW: u64 = 500_000_000;
-/// A controller creates the first pods of a scale-up within this many nanoseconds of the decision.
-const MAX_POD_CREATION_DELAY: u64 = 2_000_000_000;
+/// Watches of different objects may report simultaneous events out of order by up to this long.
+const MAX_WATCH_SKEW: Duration = Duration::from_millis(500);
+/// A controller creates the first pods of a scale-up within this time of the decision.
+const MAX_POD_CREATION_DELAY: Duration = Duration::from_secs(2);
 
 /// When each pod was first seen at each stage.
 #[derive(Debug, Default)]
 pub(super) struct Pods {
-    /// By uid: when the pod was created, scheduled, started and ready, in nanoseconds since the start of the trial.
-    stage_times: BTreeMap<String, [Option<u64>; 4]>,
+    /// By uid: when the pod was created, scheduled, started and ready.
+    stage_times: BTreeMap<String, [Option<TrialTime>; 4]>,
     /// When each pod got the last image that it needed to start.
-    image_pulled_at: BTreeMap<String, u64>,
+    image_pulled_at: BTreeMap<String, TrialTime>,
     /// Restarts of containers.
     pub(super) restarts: u32,
     /// The distinct reasons why pods were stuck.
@@ -30,12 +32,12 @@ impl Pods {
         let mut restarts_by_pod: BTreeMap<&str, u32> = BTreeMap::new();
         for line in lines {
             if let WorkloadFact::Pulled { uid } = &line.fact {
-                pods.record_image_pull(uid, trial_time(line.at));
+                pods.record_image_pull(uid, line.time());
             }
             let WorkloadFact::Pod(pod) = &line.fact else {
                 continue;
             };
-            pods.record_stages(pod, line.at);
+            pods.record_stages(pod, line.time());
             // Restarts from before a pod was first seen do not count.
             let previous = restarts_by_pod.entry(&pod.uid).or_insert(pod.restarts);
             pods.restarts += pod.restarts.saturating_sub(*previous);
@@ -48,7 +50,7 @@ impl Pods {
         pods
     }
 
-    fn record_image_pull(&mut self, uid: &str, at: u64) {
+    fn record_image_pull(&mut self, uid: &str, at: TrialTime) {
         let started = self
             .stage_times
             .get(uid)
@@ -60,7 +62,7 @@ impl Pods {
         }
     }
 
-    fn record_stages(&mut self, pod: &PodState, at: i64) {
+    fn record_stages(&mut self, pod: &PodState, at: TrialTime) {
         // Any pod that is seen has been created.
         let created = true;
         let scheduled = pod.node.is_some();
@@ -68,7 +70,7 @@ impl Pods {
         let stage_times = self.stage_times.entry(pod.uid.clone()).or_default();
         for (stage_time, is_reached) in stage_times.iter_mut().zip(reached) {
             if is_reached && stage_time.is_none() {
-                *stage_time = Some(trial_time(at));
+                *stage_time = Some(at);
             }
         }
     }
@@ -80,16 +82,16 @@ impl Pods {
             return;
         };
 
-        let is_replacement = |created: u64| {
+        let is_replacement = |created: TrialTime| {
             created > decision + MAX_POD_CREATION_DELAY && faults.iter().any(|fault| fault.contains(created))
         };
-        let is_new = |stage_times: &&[Option<u64>; 4]| {
+        let is_new = |stage_times: &&[Option<TrialTime>; 4]| {
             let [created, ..] = **stage_times;
             created.is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
         };
         // The last stage is compared first, and a stage that was never reached sorts last.
-        let rank = |stage_times: &&[Option<u64>; 4]| {
-            let [created, scheduled, started, ready] = stage_times.map(|at| at.unwrap_or(u64::MAX));
+        let rank = |stage_times: &&[Option<TrialTime>; 4]| {
+            let [created, scheduled, started, ready] = stage_times.map(|at| at.unwrap_or(TrialTime::NEVER));
             [ready, started, scheduled, created]
         };
         let new_pods = self

@@ -45,7 +45,7 @@ fn saw(at: i64, pressure: f64) -> WorkloadLine {
     let fact = WorkloadFact::Status {
         desired: 2,
         pressure: Some(pressure),
-        age: Some(9),
+        age: Some(Duration::from_nanos(9)),
         metrics: Value::Null,
         conditions: Vec::new(),
     };
@@ -95,12 +95,12 @@ fn a_reaction_is_read_in_stages() {
     let [rise] = &summary.rises[..] else {
         panic!("{:?}", summary.rises)
     };
-    assert_eq!(rise.at(WorkloadStage::ImageThere), Some(23 * SECOND));
-    let stages = rise.stages.map(|at| at.map(|at| at / SECOND));
+    assert_eq!(rise.at(WorkloadStage::ImageThere), Some(TrialTime::from_secs(23)));
+    let stages = rise.stages.map(|at| at.map(TrialTime::second));
     assert_eq!(stages, [10, 20, 20, 22, 23, 24, 26, 30].map(Some));
     assert_eq!(
         (rise.from, rise.to, rise.metric_age, rise.latency_affected),
-        (1, 3, Some(9), true)
+        (1, 3, Some(Duration::from_nanos(9)), true)
     );
     assert_eq!(summary.pod_seconds, 20.0 + 40.0 * 3.0);
     assert_eq!(summary.flaps, 0);
@@ -114,7 +114,7 @@ fn what_was_not_seen_is_not_told() {
         panic!("{:?}", summary.rises)
     };
     assert_eq!((rise.from, rise.to), (2, 2));
-    assert_eq!(rise.at(WorkloadStage::LoadRises), Some(10 * SECOND));
+    assert_eq!(rise.at(WorkloadStage::LoadRises), Some(TrialTime::from_secs(10)));
     assert_eq!(rise.at(WorkloadStage::Decision), None);
     let even: Vec<Second> = seconds().into_iter().take(10).collect();
     assert_eq!(
@@ -170,7 +170,7 @@ fn one_slow_second_is_chance() {
             .remove(0);
         (
             rise.latency_affected,
-            rise.at(WorkloadStage::LatencyBack).map(|at| at / SECOND),
+            rise.at(WorkloadStage::LatencyBack).map(TrialTime::second),
         )
     };
     assert_eq!(back(&[12]), (false, None));
@@ -188,7 +188,14 @@ fn demand_is_ready_pods_times_the_metric_over_its_target() {
         saw(45, 1.25),
     ];
     let summary = WorkloadSummary::of(&lines, &seconds(), &[]).unwrap();
-    assert_eq!(summary.demand, [(0, 1.0), (15 * SECOND, 5.0), (45 * SECOND, 5.0)]);
+    assert_eq!(
+        summary.demand,
+        [
+            (TrialTime::START, 1.0),
+            (TrialTime::from_secs(15), 5.0),
+            (TrialTime::from_secs(45), 5.0)
+        ]
+    );
 }
 
 /// The first rise of a trial with a burst at 10 s, which is slow in the seconds `slow` and has a fault in the seconds `fault`.
@@ -199,8 +206,8 @@ fn rise_with_fault(lines: &[WorkloadLine], slow: &[Range<u64>], fault: Range<u64
         second.p99 = if is_slow { 900 } else { 100 };
     }
     let fault = Window {
-        from: fault.start * SECOND,
-        to: fault.end * SECOND,
+        from: TrialTime::from_secs(fault.start),
+        to: TrialTime::from_secs(fault.end),
     };
     WorkloadSummary::of(lines, &seconds, &[fault])
         .unwrap()
@@ -213,7 +220,7 @@ fn latency_that_a_fault_causes_is_not_the_reaction() {
     let lines = [size(-1, 2, 2), size(20, 3, 2), pod(21, "new", true, true, true)];
     let of = |own: Range<u64>, of_fault: Range<u64>| {
         let rise = rise_with_fault(&lines, &[own, of_fault.clone()], of_fault);
-        let back = rise.at(WorkloadStage::LatencyBack).map(|at| at / SECOND);
+        let back = rise.at(WorkloadStage::LatencyBack).map(TrialTime::second);
         (rise.latency_affected, back, rise.latency_masked)
     };
     assert_eq!(
@@ -253,7 +260,7 @@ fn a_replacement_is_not_the_pod_of_a_scale_up() {
         pod(50, "scaled", true, true, true),
     ];
     let rise = rise_with_fault(&lines, &[], 29..35);
-    assert_eq!(rise.at(WorkloadStage::Ready), Some(50 * SECOND));
+    assert_eq!(rise.at(WorkloadStage::Ready), Some(TrialTime::from_secs(50)));
     assert!(!rise.decision_after_fault);
     assert!(rise_with_fault(&lines, &[], 15..18).decision_after_fault);
 }
@@ -274,16 +281,24 @@ fn a_workload_counts_its_pods() {
     use crate::metric::{Function, Metric};
 
     let mut stages = [None; 8];
-    (stages[0], stages[2], stages[6]) = (Some(5 * SECOND), Some(10 * SECOND), Some(14 * SECOND));
+    (stages[0], stages[2], stages[6]) = (
+        Some(TrialTime::from_secs(5)),
+        Some(TrialTime::from_secs(10)),
+        Some(TrialTime::from_secs(14)),
+    );
     let workload = WorkloadSummary {
-        sizes: vec![(0, [1, 1, 1]), (10 * SECOND, [3, 2, 1]), (20 * SECOND, [1, 1, 1])],
+        sizes: vec![
+            (TrialTime::START, [1, 1, 1]),
+            (TrialTime::from_secs(10), [3, 2, 1]),
+            (TrialTime::from_secs(20), [1, 1, 1]),
+        ],
         rises: vec![WorkloadRise {
             stages,
             ..WorkloadRise::default()
         }],
         ..WorkloadSummary::default()
     };
-    let scaling = workload.scaling_until(40 * SECOND);
+    let scaling = workload.scaling_until(TrialTime::from_secs(40));
     let number = |function, metric| scaling.number(function, metric, &[Window::ALWAYS]);
     assert_eq!(number(Function::Value, Metric::PodSeconds), Some(50.0));
     assert_eq!(number(Function::Value, Metric::ScaleFlaps), Some(1.0));

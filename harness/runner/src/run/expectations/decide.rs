@@ -6,9 +6,13 @@
 //!
 //! After a fault, errors before the deadline are *excused*. In a result, `held` is none for *cannot tell*.
 
+use std::time::Duration;
+
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
-use tally_history::{BadWait, FaultRecord, Observations, SETTLING_TIME, Validity, Window, WindowSummary};
+use tally_history::{
+    BadWait, FaultRecord, Observations, SETTLING_TIME, TrialTime, Validity, Window, WindowSummary,
+};
 use tally_reports::{ExpectationLine, Reason};
 
 use super::{Disturbance, Evaluator};
@@ -92,7 +96,7 @@ impl Case<'_> {
             .decide()
         };
         let final_span = Window {
-            from: last_span.to.saturating_sub(tally_base::nanos(SETTLING_TIME)),
+            from: last_span.to - SETTLING_TIME,
             to: last_span.to,
         }
         .intersect(*last_span);
@@ -153,7 +157,7 @@ impl Case<'_> {
     /// outage outlasted its deadline. However short that time is, it then shows the service's lasting state. None if
     /// there is no such outage, or if the expectation holds in that time too.
     fn judge_lasting_outage(self) -> Option<ExpectationLine> {
-        let load_end = self.plan.measure_end();
+        let load_end = TrialTime(self.plan.measure_end());
         let unrecovered = self.trial.analysis.faults().iter().filter(|fault| {
             let outage_proven_until = match &self.expectation.selection.load {
                 Some(load) => fault.aftermath.proven_by_load.get(load),
@@ -240,7 +244,7 @@ impl Case<'_> {
     fn doubt_stalls(self) -> Option<ExpectationLine> {
         let spans = &self.error_window.spans;
         let waits = (self.trial.analysis).stalled_waits(&self.expectation.selection, spans);
-        let longest = waits.iter().map(|wait| wait.length()).max()?;
+        let longest = waits.iter().map(|wait| wait.nanos()).max()?;
 
         let due_within = waits.iter().filter(|wait| Window::any_contains(spans, wait.from));
         let timed_out = due_within.count() as u64;
@@ -365,7 +369,11 @@ impl Case<'_> {
     fn excessive_waiting_share(self, limit: Limit, disturbances: &[Disturbance]) -> Option<f64> {
         let (window, bad, allowed_share) = match limit {
             Limit::Errors(share) => (self.error_window, self.failed_waits, share),
-            Limit::Latency { nanos, beyond } => (self.window, BadWait::SlowerThan(nanos), beyond),
+            Limit::Latency { nanos, beyond } => (
+                self.window,
+                BadWait::SlowerThan(Duration::from_nanos(nanos)),
+                beyond,
+            ),
             Limit::Recovery(_) => return None,
         };
         let share = self.waiting_share(window, bad);
@@ -383,7 +391,7 @@ impl Case<'_> {
                     .iter()
                     .map(|disturbance| disturbance.max_delay_seconds(Function::Max, is_of_requests))
                     .sum();
-                let relaxed_limit = latency_limit.saturating_add((delay * 1e9) as u64);
+                let relaxed_limit = latency_limit.saturating_add(Duration::from_nanos((delay * 1e9) as u64));
                 self.waiting_share(window, BadWait::SlowerThan(relaxed_limit)) > allowed_share
             }
             BadWait::Failed | BadWait::FailedOrStalled => !disturbances

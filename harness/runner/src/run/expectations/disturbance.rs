@@ -3,6 +3,8 @@
 //! The measured value is widened to an interval that includes the best value that the service may have had otherwise.
 //! An expectation fails only if it fails for that whole interval.
 
+use std::time::Duration;
+
 use tally_config::{Experiment, Function, Interval, Metric, MetricRef, Plan, Sample, Unit};
 use tally_history::{Custom, DurationOf, Form, WindowSummary};
 use tally_reports::Reason;
@@ -27,7 +29,7 @@ pub(in crate::run) enum Disturbance {
     Tunnel { delay: TunnelDelay, is_closed: bool },
     /// The machine was short of CPU for this long, which is the most that it can have added to any time.
     /// `may_time_out` says that this was long enough to make requests time out.
-    Busy { nanos: u64, may_time_out: bool },
+    Busy { length: Duration, may_time_out: bool },
 }
 
 impl Disturbance {
@@ -42,7 +44,7 @@ impl Disturbance {
         let late = Self::Late {
             count: generator.late_requests,
             lag: facts.lag_max,
-            kept_up: generator.kept_up(plan.measure_end()),
+            kept_up: generator.kept_up(Duration::from_nanos(plan.measure_end())),
         };
         let busy = result.host.unwrap_or_default().disturbed_time();
         let is_closed = !plan.closed.is_empty();
@@ -52,19 +54,19 @@ impl Disturbance {
             (!facts.valid && generator.dropped == 0).then_some(late),
             facts.crowded.then_some(Self::Crowded),
             result.tunnel.map(|delay| Self::Tunnel { delay, is_closed }),
-            (busy > 0).then(|| Self::busy(busy, experiment, plan)),
+            (!busy.is_zero()).then(|| Self::busy(busy, experiment, plan)),
         ];
         all.into_iter().flatten().collect()
     }
 
-    /// A CPU shortage of `nanos`. From half the request timeout on, it may have caused timeouts.
-    pub(in crate::run) fn busy(nanos: u64, experiment: &Experiment, plan: &Plan) -> Self {
+    /// A CPU shortage of this `length`. From half the request timeout on, it may have caused timeouts.
+    pub(in crate::run) fn busy(length: Duration, experiment: &Experiment, plan: &Plan) -> Self {
         let timeout = experiment
             .service()
             .map_or(plan.phases.drain, |service| service.connection.timeout);
         Self::Busy {
-            nanos,
-            may_time_out: nanos >= tally_base::nanos(timeout / 2),
+            length,
+            may_time_out: length >= timeout / 2,
         }
     }
 
@@ -97,7 +99,7 @@ impl Disturbance {
             Self::Late { count, .. } => {
                 count.max(window.counts.late) as f64 / window.counts.sent.max(1) as f64
             }
-            Self::Busy { nanos, .. } => nanos as f64 / window.length.max(1) as f64,
+            Self::Busy { length, .. } => length.as_nanos() as f64 / window.length.as_nanos().max(1) as f64,
             Self::Driver | Self::Crowded | Self::Tunnel { .. } => 1.0,
         };
         (BACKLOG_FACTOR * stalled).min(1.0)
@@ -111,7 +113,7 @@ impl Disturbance {
             (Self::Driver | Self::Crowded, _) => f64::INFINITY,
             // A late request waits for the generator, and then for the others that were sent with it.
             (Self::Late { lag, .. }, _) => 2.0 * lag as f64 / 1e9,
-            (Self::Busy { nanos, .. }, _) => nanos as f64 / 1e9,
+            (Self::Busy { length, .. }, _) => length.as_nanos() as f64 / 1e9,
             // Percentiles are in hundredths of a percent, so these are the ones above the median.
             (Self::Tunnel { delay, .. }, Function::Max | Function::Percentile(5_001..)) => {
                 delay.longest.as_secs_f64()
@@ -185,7 +187,7 @@ impl Disturbance {
                 known.low * service_share()
             }
             (Self::Late { .. } | Self::Busy { .. }, Metric::Goodput) => {
-                let seconds = window.length.max(1) as f64 / 1e9;
+                let seconds = window.length.as_nanos().max(1) as f64 / 1e9;
                 let undisturbed_time_share = (1.0 - delay / seconds).max(f64::EPSILON);
                 // The rate over the undisturbed time alone, capped by the successes that there were.
                 (known.high / undisturbed_time_share)

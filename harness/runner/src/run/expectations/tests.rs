@@ -1,5 +1,7 @@
 //! Tests that every metric of expectations has the value that its name promises, or no data.
 
+use std::time::Duration;
+
 use tally_history::{
     Cause, Contract, Effect, FaultRecord, Outcome, PodState, Sample, TrialReader, TrialWriter, WorkloadFact,
     WorkloadLine,
@@ -9,6 +11,10 @@ use super::*;
 use crate::run::fixtures::{self, SERVICE, request};
 
 const MILLI: u64 = 1_000_000;
+
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MILLI)
+}
 
 const KILLS: &str = "[[fault]]\nname = 'first'\nkind = 'kill'\nat = '2s'\nfor = '1s'\n\
                      [[fault]]\nname = 'second'\nkind = 'kill'\nat = '10s'\nfor = '1s'\n";
@@ -33,17 +39,17 @@ fn experiment(that: &str, when: &str) -> (Experiment, Plan) {
 fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
     let effect = |at: u64| {
         Some(Effect {
-            at: at * MILLI,
+            at: ms(at),
             evidence: "seen".into(),
         })
     };
     FaultRecord {
-        requested: Some(at * MILLI),
+        requested: Some(ms(at)),
         effective: effect(at),
         detected: effect(at + detected),
         recovered: effect(at + 2 * detected),
         healed: effect(at + 1_000),
-        ..FaultRecord::planned(name, "kill", "service", at * MILLI, 1_000 * MILLI)
+        ..FaultRecord::planned(name, "kill", "service", ms(at), Duration::from_secs(1))
     }
 }
 
@@ -65,7 +71,7 @@ fn trial(root: &std::path::Path, is_measured: bool) -> TrialReader {
     }
     for (at, bytes) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
         let sample = Sample {
-            at: at * MILLI,
+            at: ms(at),
             rss: if is_measured { [bytes, 1, 99] } else { [0, 0, 99] },
             ..Sample::default()
         };
@@ -168,7 +174,11 @@ fn a_busy_machine_excuses_only_what_it_can_explain() {
         };
         let judged = evaluator.judge(&experiment, &plan);
         assert_eq!(judged[0].held, Some(false), "{that}");
-        let disturbances = &[Disturbance::busy(busy_ms * MILLI, &experiment, &plan)];
+        let disturbances = &[Disturbance::busy(
+            Duration::from_millis(busy_ms),
+            &experiment,
+            &plan,
+        )];
         let judged = Evaluator {
             disturbances,
             ..evaluator
@@ -359,7 +369,7 @@ fn shared_outage(root: &std::path::Path, faults: Vec<FaultRecord>) -> TrialReade
         trial
             .fault(&FaultRecord {
                 recovered: None,
-                failing_by_load: [("a".to_owned(), 21_000 * MILLI)].into(),
+                failing_by_load: [("a".to_owned(), ms(21_000))].into(),
                 ..fault
             })
             .unwrap();
@@ -388,8 +398,8 @@ fn an_outage_that_never_ends_fails_only_a_limit_that_it_has_exceeded() {
 fn a_lasting_outage_counts_after_any_occurrence_of_the_named_fault() {
     for (name, counts) in [("first", true), ("first#2", true), ("second#2", false)] {
         let mut fault = kill(name, 3_000, 0);
-        fault.aftermath.deadline = Some(30_000 * MILLI);
-        fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+        fault.aftermath.deadline = Some(ms(30_000));
+        fault.aftermath.proven_by_load = [("a".to_owned(), ms(40_000))].into();
         let root = tempfile::tempdir().unwrap();
         let that = "success_rate >= 99% && max(latency) < 1s";
         let line = judged(&outage(root.path(), fault), that, "after:first", false);
@@ -407,8 +417,8 @@ proptest::proptest! {
     ) {
         for name in ["first", "first-again", "second"] {
             let mut fault = kill(&format!("{name}{suffix}"), 3_000, 0);
-            fault.aftermath.deadline = Some(deadline * MILLI);
-            fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+            fault.aftermath.deadline = Some(ms(deadline));
+            fault.aftermath.proven_by_load = [("a".to_owned(), ms(40_000))].into();
             let root = tempfile::tempdir().unwrap();
             let that = "success_rate >= 99% && max(latency) < 1s";
             let line = judged(&outage(root.path(), fault), that, "after:first", false);
@@ -421,8 +431,8 @@ proptest::proptest! {
         for (earlier, later) in [("first", "second"), ("second", "first")] {
             let mut faults = vec![kill(earlier, 3_000, 0), kill(later, 3_000 + delay, 0)];
             for fault in &mut faults {
-                fault.aftermath.deadline = Some(30_000 * MILLI);
-                fault.aftermath.proven_by_load = [("a".to_owned(), 40_000 * MILLI)].into();
+                fault.aftermath.deadline = Some(ms(30_000));
+                fault.aftermath.proven_by_load = [("a".to_owned(), ms(40_000))].into();
             }
             let root = tempfile::tempdir().unwrap();
             let that = "success_rate >= 99% && max(latency) < 1s";

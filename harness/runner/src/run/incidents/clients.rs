@@ -40,8 +40,8 @@ pub(super) fn add_errors(reader: &TrialReader, inquiries: &mut [Inquiry]) {
             for (inquiry, sorts) in inquiries.iter_mut().zip(&mut sorts) {
                 if inquiry.window.contains(sent) {
                     // A cause may be logged shortly before its first error.
-                    inquiry.first_sign = inquiry.first_sign.min(TrialTime(sent) - MARGIN);
-                    add(sorts, record, cause, TrialTime(ended));
+                    inquiry.first_sign = inquiry.first_sign.min(sent - MARGIN);
+                    add(sorts, record, cause, ended);
                 }
             }
         }
@@ -58,7 +58,7 @@ pub(super) fn add_errors(reader: &TrialReader, inquiries: &mut [Inquiry]) {
         incident.overtime = overtime.filter(|span| span.from < window.to);
         if let Some(span) = incident.overtime {
             let text = "overtime began: the load was over, and Tally kept trying";
-            incident.events.push(note(TrialTime(span.from), text));
+            incident.events.push(note(span.from, text));
         }
     }
 }

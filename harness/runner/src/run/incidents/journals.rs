@@ -154,10 +154,7 @@ impl Findings {
             window,
             first_sign,
         } = inquiry;
-        let trouble_began = first_sign
-            .finite()
-            .unwrap_or_default()
-            .max(TrialTime(window.from));
+        let trouble_began = first_sign.finite().unwrap_or_default().max(window.from);
         // A service that never worked may have said why when it started.
         let includes_start = trouble_began == TrialTime::START && incident.kind != IncidentKind::Loss;
         let event = |timed: &Timed<'_>, kind| Event::new(timed.at, kind, node, excerpt(timed.entry.text));
@@ -167,7 +164,7 @@ impl Findings {
         let mut has_new_line = false;
         for timed in entries
             .iter()
-            .filter(|timed| timed.at.map_or(includes_start, |at| window.contains(at.0)))
+            .filter(|timed| timed.at.map_or(includes_start, |at| window.contains(at)))
         {
             match timed.entry.kind {
                 Kind::Start => process_events.push((timed, EventKind::Start)),
@@ -276,8 +273,8 @@ mod tests {
             incident: Incident::default(),
             first_sign: TrialTime::NEVER,
             window: Window {
-                from: 10_000_000_000,
-                to: 20_000_000_000,
+                from: TrialTime::from_secs(10),
+                to: TrialTime::from_secs(20),
             },
         }];
         add_entries(folder.path(), zero, &mut inquiries);

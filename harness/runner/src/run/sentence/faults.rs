@@ -83,7 +83,7 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
                 let proven = fault.aftermath.proven_by_load.values().max();
                 let proven = proven
                     .zip(fault.effective.as_ref())
-                    .map(|(until, effect)| until.saturating_sub(effect.at));
+                    .map(|(until, effect)| until.nanos_since(effect.at));
                 outages.push((times.time_to_recover?, times.answer_gap, proven));
             }
         }

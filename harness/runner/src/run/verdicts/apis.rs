@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use tally_checkers::{CheckReport, Options, Registry, Safety};
 use tally_config::{Plan, Url};
-use tally_history::{Contract, Effect, FaultRecord, TrialReader, TrialWriter, Validity};
+use tally_history::{Contract, Effect, FaultRecord, TrialReader, TrialTime, TrialWriter, Validity};
 use tally_load::{
     BoundLoads, Pace, Reader, Recorder, RequestPosition, Transport, complete, contract, iterate,
 };
@@ -66,12 +66,21 @@ fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Record
 fn fault(kind: &str, at: u64) -> FaultRecord {
     let seen = |at| {
         let evidence = "simulated".to_owned();
-        Some(Effect { at, evidence })
+        Some(Effect {
+            at: TrialTime(at),
+            evidence,
+        })
     };
     FaultRecord {
         effective: seen(at),
         healed: seen(at + DOWNTIME),
-        ..FaultRecord::planned("crash", kind, "service", at, DOWNTIME)
+        ..FaultRecord::planned(
+            "crash",
+            kind,
+            "service",
+            TrialTime(at),
+            Duration::from_nanos(DOWNTIME),
+        )
     }
 }
 

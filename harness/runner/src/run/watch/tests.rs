@@ -22,7 +22,8 @@ fn a_grace_is_one_stretch() {
     ] {
         let mut failing = Failing::default();
         let mut seen = checks.iter().enumerate().filter_map(|(at, held)| {
-            let long = failing.record_check(*held, at as u64 * SECOND, Duration::from_secs(grace))?;
+            let long =
+                failing.record_check(*held, TrialTime::from_secs(at as u64), Duration::from_secs(grace))?;
             Some((at, long.as_secs()))
         });
         assert_eq!(seen.next(), stopped, "{grace} s of {checks:?}");
@@ -34,8 +35,11 @@ fn a_grace_is_one_stretch() {
 fn a_grace_is_time() {
     let mut failing = Failing::default();
     let grace = Duration::from_secs(10);
-    assert_eq!(failing.record_check(Some(false), 3 * SECOND, grace), None);
-    let long = failing.record_check(Some(false), 17 * SECOND, grace);
+    assert_eq!(
+        failing.record_check(Some(false), TrialTime::from_secs(3), grace),
+        None
+    );
+    let long = failing.record_check(Some(false), TrialTime::from_secs(17), grace);
     assert_eq!(long, Some(Duration::from_secs(14)));
 }
 
@@ -77,7 +81,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     );
     let watch = Watch::new(&experiment, &plan, trial.directory());
     write(&mut trial, 0..50, 2 * SECOND);
-    watch.check(5 * SECOND).unwrap();
+    watch.check(TrialTime::from_secs(5)).unwrap();
     assert_eq!(
         watch.stop_reason(),
         None,
@@ -85,7 +89,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     );
     let effect = |at| {
         Some(tally_history::Effect {
-            at,
+            at: TrialTime(at),
             evidence: "seen".into(),
         })
     };
@@ -95,7 +99,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
         ..in_effect_since_due(&plan.faults[0])
     };
     watch.fault_ended(&over);
-    watch.check(6 * SECOND).unwrap();
+    watch.check(TrialTime::from_secs(6)).unwrap();
     let stop = watch.stop_reason().unwrap();
     assert_eq!(
         stop.sentence(),
@@ -116,7 +120,7 @@ fn a_late_generator_stops_nothing_but_wrong_responses() {
         let (experiment, plan) = watched("0s", "2s", &format!("that = '{that}'\nabort = true"));
         let watch = Watch::new(&experiment, &plan, trial.directory());
         write_late(&mut trial, 0..50, 0, lag);
-        watch.check(5 * SECOND).unwrap();
+        watch.check(TrialTime::from_secs(5)).unwrap();
         assert_eq!(watch.stop_reason().is_some(), stops, "{that}, sent {lag} ns late");
     }
 }
@@ -134,9 +138,9 @@ fn an_unhealthy_service_gets_no_fault() {
         let mut trial = TrialWriter::create(root.path()).unwrap();
         let (experiment, plan) = watched("1s", "0s", &format!("that = '{that}'\nwhen = 'before'"));
         let watch = Watch::new(&experiment, &plan, trial.directory());
-        assert_eq!(watch.first_fault(), Some(SECOND));
+        assert_eq!(watch.first_fault(), Some(TrialTime(SECOND)));
         write(&mut trial, 0..10, u64::MAX);
-        watch.check_before_faults(SECOND).unwrap();
+        watch.check_before_faults(TrialTime(SECOND)).unwrap();
         let stop = watch.stop_reason();
         assert_eq!(stop.map(|stop| stop.shown.as_str()), shown, "{that}");
         assert!(stop.is_none_or(Stop::is_before_faults));

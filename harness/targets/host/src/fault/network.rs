@@ -472,7 +472,7 @@ impl Fault for LinkFault<'_> {
             probed.map_err(FaultError)?;
         }
 
-        let at = self.injection.cx.now();
+        let at = self.injection.now();
         let longest_hold_ns = self
             .injected
             .iter()

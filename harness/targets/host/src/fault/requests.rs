@@ -258,7 +258,7 @@ impl Fault for RequestFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let at = self.injection.cx.now();
+        let at = self.injection.now();
         let deadline = Instant::now() + NEXT_REQUEST_WAIT;
         let mut counts = self.total_counts()?;
         while counts.spared_since_healing == 0 && Instant::now() < deadline {

@@ -2,7 +2,7 @@
 //!
 //! It shows one pair of trials. Bursts and syncs come at other times in each pair, so a median over time would erase them.
 
-use tally_history::{Second, window_name};
+use tally_history::{Second, TrialTime, window_name};
 use tally_platform_history::{LayerSample, Operation};
 use tally_reports::chart::{Chart, Column, LegendEntry, Line, Measure, Point, Style, side_by_side};
 use tally_reports::{Arm, ComparedRun, Error, TrialReport};
@@ -124,8 +124,8 @@ fn by_second(values: impl IntoIterator<Item = Option<u64>>) -> Vec<Point> {
         .collect()
 }
 
-fn point(nanos: u64, value: f64) -> Point {
-    (nanos as f64 / 1e9, Some(value))
+fn point(at: TrialTime, value: f64) -> Point {
+    (at.as_secs_f64(), Some(value))
 }
 
 /// Samples count whole sets, so under faults the pods are those before the first one, less the victims.
@@ -149,10 +149,10 @@ fn pods(run: &ComparedRun, trial: &TrialReport) -> Option<Line> {
         .rfind(|sample| sample.at < trial.faults[0].planned)?;
     let (at_start, end) = (ready(before), trial.samples.last()?.at);
     let downtimes = downtimes(config.protocol, trial);
-    let mut changes: Vec<u64> = downtimes
+    let mut changes: Vec<TrialTime> = downtimes
         .iter()
         .flat_map(|down| [down.from, down.to.min(end)])
-        .chain([0, end])
+        .chain([TrialTime::START, end])
         .collect();
     changes.sort_unstable();
     let healthy = |at| {
@@ -175,7 +175,7 @@ fn ordered_pods(run: &ComparedRun, trial: &TrialReport) -> Option<Line> {
     let config = platform_config(run)?;
     let mut sets = ordered_sets(&config, events(trial));
     // Everything before the trial has time zero, and only its outcome is of interest.
-    sets.drain(..sets.iter().rposition(|(at, _)| *at == 0)?);
+    sets.drain(..sets.iter().rposition(|(at, _)| *at == TrialTime::START)?);
     sets.push((trial.samples.last()?.at, sets.last()?.1));
     let pods = sets
         .into_iter()

@@ -2,6 +2,7 @@
 //!
 //! It follows from the expression alone, so it is the same for an arm that does not split expressions.
 
+use tally_history::TrialTime;
 use tally_model::{Operation, Outcome, WorkDistribution};
 use tally_platform_history::longest_chain;
 use tally_reports::{ComparedRun, TrialReport};
@@ -50,7 +51,7 @@ fn measured_p99(run: &ComparedRun, trial: &TrialReport, time: fn(&Timed) -> u64)
     let measure = trial.measure_phase()?;
     p99(timed_requests(run)?
         .iter()
-        .filter(|request| measure.contains(request.due))
+        .filter(|request| measure.contains(TrialTime(request.due)))
         .map(time)
         .collect())
 }

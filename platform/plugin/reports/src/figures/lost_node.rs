@@ -32,7 +32,7 @@ impl Waits {
     /// None unless the kill took effect.
     fn read(run: &ComparedRun, trial: &TrialReport) -> Option<Self> {
         let killed = trial.faults.first()?.effective.as_ref()?.at;
-        Some(Self::of(requests(run)?, killed, trial.measure_phase()?.to))
+        Some(Self::of(requests(run)?, killed.0, trial.measure_phase()?.to.0))
     }
 
     /// Leaving out unanswered requests would reward an arm for refusing them. So one that was not accepted, or failed, waits

@@ -1,10 +1,12 @@
 //! When a set could agree again after a fault, and when each victim was replaced, from the platform's observations.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use tally_history::{FaultRecord, RecordedKind, Window};
+use tally_history::{FaultRecord, RecordedKind, TrialTime, Window};
 use tally_model::{NodeId, Observation, PlatformConfig, Protocol, SetId, Step};
 use tally_platform_history::PlatformFault as _;
+use tally_platform_history::observed_at;
 use tally_reports::TrialReport;
 
 use crate::metrics::events;
@@ -19,7 +21,7 @@ pub(super) struct Repairs<'a> {
 
 impl Repairs<'_> {
     /// From a kill until the victims' PBFT set, or the one in its place, can order tasks; 0 if it always could.
-    pub(super) fn time_to_quorum(&self, fault: &FaultRecord, until: u64) -> Option<u64> {
+    pub(super) fn time_to_quorum(&self, fault: &FaultRecord, until: TrialTime) -> Option<u64> {
         if self.config.protocol != Protocol::Pbft || fault.recorded_kind() != RecordedKind::Kill {
             return None;
         }
@@ -34,7 +36,7 @@ impl Repairs<'_> {
     }
 
     /// From the fault until its last victim is replaced.
-    pub(super) fn time_to_redundancy(&self, fault: &FaultRecord, until: u64) -> Option<u64> {
+    pub(super) fn time_to_redundancy(&self, fault: &FaultRecord, until: TrialTime) -> Option<u64> {
         let span = since(fault, until)?;
         // The kubelet holds back a second restart, which a pod meets only because the trial's kills are seconds apart.
         let is_held_back = |victim: &NodeId| {
@@ -57,7 +59,7 @@ impl Repairs<'_> {
 pub(crate) fn downtimes(protocol: Protocol, trial: &TrialReport) -> Vec<Window> {
     let mut downtimes = Vec::new();
     for fault in &trial.faults {
-        let Some(mut span) = since(fault, u64::MAX) else {
+        let Some(mut span) = since(fault, TrialTime::NEVER) else {
             continue;
         };
         if fault.recorded_kind() != RecordedKind::Kill {
@@ -66,7 +68,7 @@ pub(crate) fn downtimes(protocol: Protocol, trial: &TrialReport) -> Vec<Window> 
         downtimes.extend(victims(fault).into_iter().map(|victim| {
             Window {
                 to: time_to_replace(protocol, victim, span, events(trial))
-                    .map_or(span.to, |time| span.from + time),
+                    .map_or(span.to, |time| span.from + Duration::from_nanos(time)),
                 ..span
             }
         }));
@@ -78,7 +80,7 @@ fn victims(fault: &FaultRecord) -> Vec<NodeId> {
     fault.targets().filter_map(|name| name.parse().ok()).collect()
 }
 
-fn since(fault: &FaultRecord, to: u64) -> Option<Window> {
+fn since(fault: &FaultRecord, to: TrialTime) -> Option<Window> {
     Some(Window {
         from: fault.effective.as_ref()?.at,
         to,
@@ -88,17 +90,17 @@ fn since(fault: &FaultRecord, to: u64) -> Option<Window> {
 fn within(span: Window, events: &[Observation]) -> impl Iterator<Item = &Observation> {
     events
         .iter()
-        .filter(move |event| span.contains(event.at.as_nanos()))
+        .filter(move |event| span.contains(observed_at(event)))
 }
 
 /// The time until a set that did not exist before takes tasks in the layer of `lost`. A new set is ready only when it is complete.
 fn time_to_new_set(lost: SetId, span: Window, events: &[Observation]) -> Option<u64> {
-    let earlier = events.iter().filter(|event| event.at.as_nanos() < span.from);
+    let earlier = events.iter().filter(|event| observed_at(event) < span.from);
     let known: BTreeSet<SetId> = earlier.filter_map(|event| event.set).chain([lost]).collect();
     let is_new = |set: SetId| set.layer == lost.layer && !known.contains(&set);
     let ready =
         within(span, events).find(|event| event.step == Step::SetReady && event.set.is_some_and(is_new))?;
-    Some(ready.at.as_nanos() - span.from)
+    Some(observed_at(ready).nanos_since(span.from))
 }
 
 fn time_to_quorum(
@@ -116,7 +118,7 @@ fn time_to_quorum(
         let is_ready_again = |event: &&Observation| event.step == Step::SetReady && event.set == first.set();
         let repaired = within(span, events).find(is_ready_again);
         return repaired
-            .map(|event| event.at.as_nanos() - span.from)
+            .map(|event| observed_at(event).nanos_since(span.from))
             .or_else(|| time_to_new_set(first.set()?, span, events));
     }
     if !is_leader {
@@ -132,7 +134,7 @@ fn time_to_quorum(
         replicas.insert(event.node);
         replicas.len() > 2 * tolerated
     })?;
-    Some(quorum.at.as_nanos() - span.from)
+    Some(observed_at(quorum).nanos_since(span.from))
 }
 
 /// The time until a member is replaced in its set, or a replica's whole set by a new one.
@@ -158,7 +160,7 @@ fn time_to_rejoin(protocol: Protocol, victim: NodeId, span: Window, events: &[Ob
         NodeId::Replica(set, _) => event.step == Step::EpochChanged && event.set == Some(set),
         NodeId::Worker(_) | NodeId::Control => event.step == Step::SetReady && event.set == victim.set(),
     })?;
-    Some(restored.at.as_nanos() - span.from)
+    Some(observed_at(restored).nanos_since(span.from))
 }
 
 #[cfg(test)]
@@ -167,7 +169,10 @@ mod tests {
 
     use super::*;
 
-    const SPAN: Window = Window { from: 100, to: 200 };
+    const SPAN: Window = Window {
+        from: TrialTime(100),
+        to: TrialTime(200),
+    };
 
     #[test]
     fn a_quorum_needs_three_replicas_in_a_view_or_a_new_set() {

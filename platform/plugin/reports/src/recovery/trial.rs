@@ -1,6 +1,8 @@
 //! What clients saw in each window of one trial, and when the victims were replaced.
 
-use tally_history::{FaultRecord, RunReader, Window};
+use std::time::Duration;
+
+use tally_history::{FaultRecord, RunReader, TrialTime, Window};
 use tally_model::Protocol;
 use tally_platform_history::reference::evaluate;
 use tally_platform_history::{HistoryLine, Operation, PlatformFault, PlatformHistory, PlatformReader as _};
@@ -70,12 +72,12 @@ impl Trial {
             })
             .collect();
 
-        let window_length = measure.length() / (faults.len() as u64 + 1);
+        let window_length = measure.nanos() / (faults.len() as u64 + 1);
         let window_result = |(index, fault_name): (u64, Option<&String>)| {
-            let from = measure.from + index * window_length;
+            let from = measure.from + Duration::from_nanos(index * window_length);
             let span = Window {
                 from,
-                to: from + window_length,
+                to: from + Duration::from_nanos(window_length),
             };
             let fault = report.faults.iter().find(|fault| Some(&fault.name) == fault_name);
             let seen_by_clients = client_view(&requests, span, measure.to);
@@ -92,7 +94,7 @@ impl Trial {
 
             // No later fault disturbs the last repair, so it may outlast its window.
             let until = if index == faults.len() as u64 {
-                u64::MAX
+                TrialTime::NEVER
             } else {
                 span.to
             };
@@ -165,23 +167,28 @@ pub(crate) fn is_wrong(request: &Operation) -> bool {
 
 /// The longest wait, the longest pause and the wrong answers in `span`. A request that is never answered waits until
 /// `end`.
-fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
-    let due = || requests.iter().filter(|request| span.contains(request.intended));
+fn client_view(requests: &[Operation], span: Window, end: TrialTime) -> WindowResult {
+    let due = || {
+        requests
+            .iter()
+            .filter(|request| span.contains(TrialTime(request.intended)))
+    };
     let responses = requests
         .iter()
         .filter_map(answered_at)
+        .map(TrialTime)
         .filter(|at| span.contains(*at));
-    let mut moments: Vec<u64> = responses.chain([span.from, span.to]).collect();
+    let mut moments: Vec<TrialTime> = responses.chain([span.from, span.to]).collect();
     moments.sort_unstable();
     WindowResult {
         outage: due()
             .map(|request| {
                 answered_at(request)
-                    .unwrap_or(end)
+                    .unwrap_or(end.0)
                     .saturating_sub(request.intended)
             })
             .max(),
-        pause: moments.windows(2).map(|pair| pair[1] - pair[0]).max(),
+        pause: moments.windows(2).map(|pair| pair[1].nanos_since(pair[0])).max(),
         wrong: due().filter(|request| is_wrong(request)).count() as u64,
         ..WindowResult::default()
     }
@@ -193,7 +200,10 @@ mod tests {
 
     use super::*;
 
-    const SPAN: Window = Window { from: 100, to: 200 };
+    const SPAN: Window = Window {
+        from: TrialTime(100),
+        to: TrialTime(200),
+    };
 
     fn request(intended: u64, done: u64, value: &str) -> Operation {
         Operation {
@@ -207,7 +217,7 @@ mod tests {
     fn a_stuck_request_is_an_outage_although_others_are_answered() {
         let mut requests: Vec<_> = (0..30).map(|n| request(n * 10, n * 10 + 1, "2")).collect();
         let seen = |requests: &[Operation]| {
-            let seen = client_view(requests, SPAN, 300);
+            let seen = client_view(requests, SPAN, TrialTime(300));
             (seen.outage, seen.pause, seen.wrong)
         };
         requests.push(request(5, 95, "3"));

@@ -1,7 +1,7 @@
 //! The synthetic run, as a run of the platform: with layers, scale-ups and certificates.
 
 use serde_json::{Value, json};
-use tally_history::Sample;
+use tally_history::{Sample, TrialTime};
 use tally_model::{Instant, Layer, Observation, SetId, Step};
 use tally_platform_history::{LayerSample, LayerTimes, scale_ups, scale_ups_of};
 use tally_reports::{Attachment, Correctness, RunReport, TrialReport};
@@ -22,7 +22,7 @@ fn sample(n: u64, seconds: u64) -> Sample {
     let grown = if busy > 0.0 && !early { 4 } else { 1 };
     let starting = if busy > 0.0 && early { 3 } else { 0 };
     Sample::from(LayerSample {
-        at: n * SECOND / 2,
+        at: TrialTime(n * SECOND / 2),
         visible: [depth(4), depth(1), depth(2), depth(1), 0, 0],
         in_flight: [2, 1, 1, 0, 0, 0],
         ready: [grown, 1, grown.min(2), 1, 0, 0],

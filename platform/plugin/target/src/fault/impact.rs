@@ -2,15 +2,16 @@
 //! fault, and when it had recovered. They are derived from the clients' requests and the platform's observations.
 //!
 //! A record's `effective` and `healed` are already filled in: they say when the injector confirmed the fault's effect
-//! and its end. Times are nanoseconds since the trial began.
+//! and its end.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
-use tally_history::{Contract, Effect, FaultRecord, Promises, RecordedKind, Timeline};
+use tally_history::{Contract, Effect, FaultRecord, Promises, RecordedKind, Timeline, TrialTime};
 use tally_model::{Layer, NodeId, Observation, SetId, Step};
 use tally_platform_config::ETCD;
-use tally_platform_history::{Operation, PlatformFault as _};
+use tally_platform_history::{Operation, PlatformFault as _, observed_at};
 
 /// What the clients saw, as far as the fault log needs it.
 #[derive(Debug)]
@@ -39,8 +40,8 @@ impl Impact {
         sets.sort_unstable();
         sets.dedup();
         self.answered.push(Answered {
-            intended: operation.intended,
-            done: operation.done,
+            intended: TrialTime(operation.intended),
+            done: operation.done.map(TrialTime),
             sets,
         });
     }
@@ -92,8 +93,11 @@ fn require_traffic(record: &mut FaultRecord, requests: &[Answered], noun: &str) 
     let Some(took_effect_at) = effective_at(record).filter(|_| !sets.is_empty()) else {
         return;
     };
-    let healed_at = record.healed.as_ref().map_or(0, |effect| effect.at);
-    let end = healed_at.max(took_effect_at.saturating_add(record.duration));
+    let healed_at = record
+        .healed
+        .as_ref()
+        .map_or(TrialTime::START, |effect| effect.at);
+    let end = healed_at.max(took_effect_at + record.duration);
     let is_by_victims = |request: &Answered| request.sets.iter().any(|set| sets.contains(set));
     let mut during_fault = requests
         .iter()
@@ -125,9 +129,9 @@ fn require_traffic(record: &mut FaultRecord, requests: &[Answered], noun: &str) 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Answered {
     /// When it was due.
-    pub(crate) intended: u64,
+    pub(crate) intended: TrialTime,
     /// When its answer arrived; none if it never did.
-    pub(crate) done: Option<u64>,
+    pub(crate) done: Option<TrialTime>,
     /// The sets that computed it.
     pub(crate) sets: Vec<SetId>,
 }
@@ -141,15 +145,19 @@ const MIN_SYMPTOM_LATENCY_NANOS: u64 = 1_000_000;
 ///
 /// `observations` and `answered` are in trial time; observations of one step about one node are in order.
 fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: &[Answered]) {
-    let first_fault_at = records.iter().filter_map(effective_at).min().unwrap_or(u64::MAX);
+    let first_fault_at = records
+        .iter()
+        .filter_map(effective_at)
+        .min()
+        .unwrap_or(TrialTime::NEVER);
     let mut baseline_latencies: Vec<u64> = answered
         .iter()
         .filter(|request| request.intended < first_fault_at)
-        .filter_map(|request| request.done.map(|done| done.saturating_sub(request.intended)))
+        .filter_map(|request| request.done.map(|done| done.nanos_since(request.intended)))
         .collect();
     baseline_latencies.sort_unstable();
     let median = baseline_latencies.get(baseline_latencies.len() / 2).copied();
-    let victims_by_time: Vec<(u64, Vec<NodeId>)> = records
+    let victims_by_time: Vec<(TrialTime, Vec<NodeId>)> = records
         .iter()
         .filter_map(|record| Some((effective_at(record)?, victim_nodes(record))))
         .collect();
@@ -168,24 +176,20 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
             let later_faults = victims_by_time.iter().filter(|(at, victims)| {
                 *at > took_effect_at && victims.iter().any(|node| nodes.contains(node))
             });
-            let next_fault_at = later_faults.map(|(at, _)| *at).min().unwrap_or(u64::MAX);
+            let next_fault_at = later_faults.map(|(at, _)| *at).min().unwrap_or(TrialTime::NEVER);
             explain_member(record, took_effect_at..next_fault_at, observations, answered);
         }
     }
 }
 
-fn effective_at(record: &FaultRecord) -> Option<u64> {
+fn effective_at(record: &FaultRecord) -> Option<TrialTime> {
     record.effective.as_ref().map(|effect| effect.at)
 }
 
-fn observed_at(observation: &Observation) -> u64 {
-    observation.at.as_nanos()
-}
-
 /// The first time at which a request that overlapped the fault had waited longer than `SYMPTOM_FACTOR` times the `median`
-/// latency before the faults. All times are nanoseconds.
+/// latency before the faults, which is in nanoseconds.
 fn first_symptom(
-    took_effect_at: u64,
+    took_effect_at: TrialTime,
     record: &FaultRecord,
     answered: &[Answered],
     median: Option<u64>,
@@ -193,7 +197,10 @@ fn first_symptom(
     let slow_threshold = median?
         .saturating_mul(SYMPTOM_FACTOR)
         .max(MIN_SYMPTOM_LATENCY_NANOS);
-    let healed_at = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
+    let healed_at = record
+        .healed
+        .as_ref()
+        .map_or(TrialTime::NEVER, |effect| effect.at);
     let impact_at = answered
         .iter()
         .filter(|request| {
@@ -201,15 +208,10 @@ fn first_symptom(
                 request.intended <= healed_at && request.done.is_none_or(|done| done >= took_effect_at);
             let is_slow = request
                 .done
-                .is_none_or(|done| done.saturating_sub(request.intended) > slow_threshold);
+                .is_none_or(|done| done.nanos_since(request.intended) > slow_threshold);
             overlaps_fault && is_slow
         })
-        .map(|request| {
-            request
-                .intended
-                .saturating_add(slow_threshold)
-                .max(took_effect_at)
-        })
+        .map(|request| (request.intended + Duration::from_nanos(slow_threshold)).max(took_effect_at))
         .min()?;
     Some(Effect {
         at: impact_at,
@@ -233,7 +235,7 @@ fn victim_sets(record: &FaultRecord) -> Vec<SetId> {
 /// `window` lasts from the fault's effect until another fault hits one of its victims; a later report is about that fault.
 fn explain_member(
     record: &mut FaultRecord,
-    window: Range<u64>,
+    window: Range<TrialTime>,
     observations: &[Observation],
     answered: &[Answered],
 ) {
@@ -263,7 +265,7 @@ fn explain_member(
     record_idle_victims(record, took_effect_at, answered);
 
     let healed_at = record.healed.as_ref().map(|effect| effect.at);
-    let restored: Option<Vec<u64>> = nodes
+    let restored: Option<Vec<TrialTime>> = nodes
         .iter()
         .map(|node| restored_at(*node, &window, healed_at, observations))
         .collect();
@@ -321,11 +323,11 @@ fn explain_member(
 
 /// Whether a corrupted worker was not detected and computed no request during the fault. A replica counts its false messages,
 /// but a worker confirms only that corruption is switched on.
-fn is_idle_corrupted_worker(record: &FaultRecord, took_effect_at: u64, answered: &[Answered]) -> bool {
+fn is_idle_corrupted_worker(record: &FaultRecord, took_effect_at: TrialTime, answered: &[Answered]) -> bool {
     let [NodeId::Worker(set)] = victim_nodes(record)[..] else {
         return false;
     };
-    let end = took_effect_at.saturating_add(record.duration);
+    let end = took_effect_at + record.duration;
     let was_computed_meanwhile = |request: &Answered| {
         request.sets.contains(&set)
             && request.intended >= took_effect_at
@@ -336,7 +338,7 @@ fn is_idle_corrupted_worker(record: &FaultRecord, took_effect_at: u64, answered:
 
 /// Records that the victims' sets did no work during the fault. A fault that only delays its victims then tested nothing,
 /// unless the platform noticed it. Any other fault still tested the repair.
-fn record_idle_victims(record: &mut FaultRecord, took_effect_at: u64, answered: &[Answered]) {
+fn record_idle_victims(record: &mut FaultRecord, took_effect_at: TrialTime, answered: &[Answered]) {
     let Some(healed_at) = record.healed.as_ref().map(|effect| effect.at) else {
         return;
     };
@@ -350,7 +352,7 @@ fn record_idle_victims(record: &mut FaultRecord, took_effect_at: u64, answered: 
     let end = if is_unnoticed_stall {
         healed_at
     } else {
-        healed_at.max(took_effect_at.saturating_add(record.duration))
+        healed_at.max(took_effect_at + record.duration)
     };
     // Whether a request that overlapped the fault used a relevant set. An unanswered request may have used any set.
     let may_have_needed = |is_relevant: &dyn Fn(&SetId) -> bool| {
@@ -386,8 +388,8 @@ fn record_idle_victims(record: &mut FaultRecord, took_effect_at: u64, answered: 
 fn caught_up_at(
     answered: &[Answered],
     is_relevant: &dyn Fn(&SetId) -> bool,
-    restored_at: u64,
-) -> Option<u64> {
+    restored_at: TrialTime,
+) -> Option<TrialTime> {
     let relevant = answered
         .iter()
         .filter(|request| request.sets.iter().any(is_relevant));
@@ -405,10 +407,10 @@ fn caught_up_at(
 /// When a victim was replaced, its set was given up, or it simply resumed. None while it is being replaced.
 fn restored_at(
     node: NodeId,
-    window: &Range<u64>,
-    healed_at: Option<u64>,
+    window: &Range<TrialTime>,
+    healed_at: Option<TrialTime>,
     observations: &[Observation],
-) -> Option<u64> {
+) -> Option<TrialTime> {
     let back_at = replaced_or_resumed_at(node, window, healed_at, observations);
     let given_up = node.set().and_then(|set| given_up_at(set, window, observations));
     back_at.into_iter().chain(given_up).min()
@@ -416,8 +418,8 @@ fn restored_at(
 
 /// When the platform went on without a set: it began to remove the set after one of its members was reported, or had
 /// deleted it. The rest of the fault then affects nothing, even if the platform never reported the other victims.
-fn given_up_at(set: SetId, window: &Range<u64>, observations: &[Observation]) -> Option<u64> {
-    let first_time_of = |step: Step, from: u64| {
+fn given_up_at(set: SetId, window: &Range<TrialTime>, observations: &[Observation]) -> Option<TrialTime> {
+    let first_time_of = |step: Step, from: TrialTime| {
         let matching = observations
             .iter()
             .filter(|event| event.step == step && event.set == Some(set));
@@ -430,11 +432,11 @@ fn given_up_at(set: SetId, window: &Range<u64>, observations: &[Observation]) ->
 
 fn replaced_or_resumed_at(
     node: NodeId,
-    window: &Range<u64>,
-    healed_at: Option<u64>,
+    window: &Range<TrialTime>,
+    healed_at: Option<TrialTime>,
     observations: &[Observation],
-) -> Option<u64> {
-    let first_time_of = |step: Step, from: u64| {
+) -> Option<TrialTime> {
+    let first_time_of = |step: Step, from: TrialTime| {
         let is_about_node = |event: &Observation| match step {
             Step::SetReady | Step::DrainStarted => event.set == node.set(),
             _ => event.node == Some(node),
@@ -454,7 +456,7 @@ fn replaced_or_resumed_at(
     if let Some(ready) = ready.into_iter().flatten().min() {
         return Some(ready);
     }
-    match first_time_of(Step::DrainStarted, 0) {
+    match first_time_of(Step::DrainStarted, TrialTime::START) {
         // The set was being removed, so the victim needs no replacement.
         Some(drained) => Some(healed_at?.max(drained)),
         // No replacement was requested, so the victim simply resumed.
@@ -465,7 +467,7 @@ fn replaced_or_resumed_at(
 
 /// The platform logs no election of etcd, and the restart of a role says nothing about one. But a new request is answered
 /// only if etcd stores its answer, so the first such answer after the symptom shows that etcd has a leader.
-fn etcd_recovery(record: &FaultRecord, took_effect_at: u64, answered: &[Answered]) -> Option<Effect> {
+fn etcd_recovery(record: &FaultRecord, took_effect_at: TrialTime, answered: &[Answered]) -> Option<Effect> {
     let not_before = record
         .symptom
         .as_ref()
@@ -484,7 +486,7 @@ fn etcd_recovery(record: &FaultRecord, took_effect_at: u64, answered: &[Answered
 /// host.
 fn explain_control_plane(
     record: &mut FaultRecord,
-    took_effect_at: u64,
+    took_effect_at: TrialTime,
     observations: &[Observation],
     answered: &[Answered],
 ) {
@@ -508,7 +510,7 @@ fn explain_control_plane(
     // If the process survives this fault, a restart after the fault has healed is due to another fault.
     let end = match restored_at {
         Some(healed_at) if process_survives => healed_at,
-        _ => u64::MAX,
+        _ => TrialTime::NEVER,
     };
     record.detected = restarted.filter(|at| *at <= end).map(|at| Effect {
         at,

@@ -226,7 +226,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let mut total = Count::default();
         let mut evidence = Vec::new();
-        let mut recovered_at = self.injection.cx.now();
+        let mut recovered_at = self.injection.now();
         for victim in self.victims.clone() {
             // The first counts in which the victim reports the fault as over.
             let mut counts_at_end: Option<HarmCount> = None;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::{Action, MessageFault, Selection, Signal, Victim};
 use tally_core::{FaultError, FaultSpec, HoldKind, Holds, Silent};
-use tally_history::{Effect, FaultRecord};
+use tally_history::{Effect, FaultRecord, TrialTime};
 use tally_model::{Layer, NodeId, PlatformConfig, SetState};
 use tally_platform_config::MemberSelector;
 use tally_simulated::World;
@@ -167,13 +167,16 @@ impl Fault {
             && !self.victims.iter().any(|victim| self.is_held(holds, victim, now))
             && let Some(evidence) = self.healing_evidence(world)
         {
-            self.record.healed = Some(Effect { at: now, evidence });
+            self.record.healed = Some(Effect {
+                at: TrialTime(now),
+                evidence,
+            });
             self.state = State::Done;
         }
     }
 
     fn begin(&mut self, holds: &mut HeldProcesses, world: &mut World, now: u64) -> Result<(), FaultError> {
-        self.record.requested = Some(now);
+        self.record.requested = Some(TrialTime(now));
         let (selection, action) = self.resolved.clone()?;
         self.victims = selection.choose(&world.sets().cloned().collect::<Vec<_>>())?;
         let names: Vec<String> = self
@@ -185,7 +188,7 @@ impl Fault {
         let (_, control_incarnation) = world.control_status();
         self.control_incarnation = control_incarnation;
         if let Some(kind) = self.hold_kind() {
-            let [start, duration] = [self.spec.start, self.record.duration].map(Duration::from_nanos);
+            let (start, duration) = (Duration::from_nanos(self.spec.start), self.record.duration);
             for victim in &self.victims {
                 let process = (victim.pod.clone(), victim.incarnation);
                 holds
@@ -198,7 +201,7 @@ impl Fault {
             Action::Signal(signal) => signal,
             Action::Messages(mut fault) => {
                 fault.keep_victims_connected(&self.victims);
-                let duration = Duration::from_nanos(self.record.duration);
+                let duration = self.record.duration;
                 for Victim { pod, .. } in &self.victims {
                     match &fault {
                         MessageFault::Network { network, .. } => {
@@ -232,7 +235,7 @@ impl Fault {
         };
         let pods: Vec<&str> = self.victims.iter().map(|victim| victim.pod.as_str()).collect();
         self.record.effective = Some(Effect {
-            at: now,
+            at: TrialTime(now),
             evidence: format!("{} {effect}", pods.join(", ")),
         });
         Ok(())
@@ -267,7 +270,7 @@ impl Fault {
             total.affected += count.affected;
         }
         self.record.effective = Some(Effect {
-            at: self.record.requested.unwrap_or(now),
+            at: self.record.requested.unwrap_or(TrialTime(now)),
             evidence: fault.evidence(total),
         });
     }

@@ -11,7 +11,7 @@ use crate::{DrainDeadline, DrainEnd, Impact, PendingWork, Reservoir};
 use rustix::time::{ClockId, clock_gettime};
 use tally_config::Plan;
 use tally_consensus::hexadecimal;
-use tally_history::{SCHEMA_VERSION, TrialWriter};
+use tally_history::{SCHEMA_VERSION, TrialTime, TrialWriter};
 use tally_model::{Layer, Observation, PlatformConfig, Scaler};
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
@@ -230,7 +230,7 @@ impl SimulatedRunner<'_> {
 
     fn phase(&self, now: u64) -> Phase {
         let plan = self.setup.plan;
-        let stopped_at = self.setup.watch.stop_reason().map(|stop| stop.at);
+        let stopped_at = self.setup.watch.stop_reason().map(|stop| stop.at.0);
         if (self.setup.is_interrupted)() {
             return Phase::Over;
         }
@@ -267,7 +267,7 @@ impl SimulatedRunner<'_> {
         let no_fault_started = self.faults.iter().all(Fault::is_waiting);
         let is_first_fault_due = watch
             .first_fault()
-            .is_some_and(|first| now >= first && no_fault_started);
+            .is_some_and(|first| TrialTime(now) >= first && no_fault_started);
         let is_check_due =
             watch.may_abort() && now >= self.next_check_at && now < self.setup.plan.measure_end();
         // The watch reads the trial's files, so they must be up to date.
@@ -276,12 +276,12 @@ impl SimulatedRunner<'_> {
             self.writer.flush()?;
         }
         if is_first_fault_due {
-            watch.check_before_faults(now)?;
+            watch.check_before_faults(TrialTime(now))?;
         }
         if is_check_due {
             let ended = self.faults.iter().filter_map(Fault::record_if_finished);
             ended.for_each(|record| watch.fault_ended(record));
-            watch.check(now)?;
+            watch.check(TrialTime(now))?;
             self.next_check_at = now + MIN_CHECK_INTERVAL_NS.max(now / CHECK_INTERVAL_DIVISOR);
         }
         if watch.stop_reason().is_some() {
@@ -293,7 +293,7 @@ impl SimulatedRunner<'_> {
 
     fn record_sample(&mut self) -> tally_history::Result<()> {
         let mut sample = LayerSample {
-            at: self.now(),
+            at: TrialTime(self.now()),
             pending: self.world.pending_requests(),
             ..LayerSample::default()
         };

@@ -1,9 +1,11 @@
 //! Lets the generated loads go on in virtual time, for as long as the rule keeps them open.
 
+use std::time::Duration;
+
 use tally_history::{FaultRecord, LONGEST_PROOF_TIME, Line, RequestRecord, Timeline};
 
 use super::case::{Arrivals, Case};
-use super::record::MILLISECOND;
+use super::record::in_ms;
 
 /// The milliseconds between two checks of whether an outage is still undecided.
 const REVIEW_INTERVAL: u64 = 100;
@@ -11,7 +13,7 @@ const REVIEW_INTERVAL: u64 = 100;
 /// When the client stopped waiting, in milliseconds.
 fn end(record: &RequestRecord) -> u64 {
     let timing = record.done.timing;
-    timing.done.or(timing.gave_up).unwrap() / MILLISECOND
+    in_ms(timing.done.or(timing.gave_up).unwrap())
 }
 
 impl Case {
@@ -20,17 +22,17 @@ impl Case {
         &self,
         load: &[RequestRecord],
         faults: &[FaultRecord],
-        deadline: u64,
+        deadline: Duration,
         timeline: &mut Timeline,
     ) -> Vec<RequestRecord> {
         let Some(healed) = self.all_faults().map(|(fault, _)| fault.end).max() else {
             return Vec::new();
         };
         let mut now = load.iter().map(end).fold(healed, u64::max);
-        let overdue_from = (healed + deadline / MILLISECOND).max(now);
-        let until = overdue_from + LONGEST_PROOF_TIME / MILLISECOND;
+        let overdue_from = (healed + deadline.as_millis() as u64).max(now);
+        let until = overdue_from + LONGEST_PROOF_TIME.as_millis() as u64;
         let open_loads = |timeline: &Timeline, now: u64| {
-            let overdue = now.saturating_sub(overdue_from) * MILLISECOND;
+            let overdue = Duration::from_millis(now.saturating_sub(overdue_from));
             timeline.undecided_loads(faults, overdue)
         };
         let nodes = u64::from(self.nodes);

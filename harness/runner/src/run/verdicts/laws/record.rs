@@ -1,10 +1,12 @@
 //! Records a generated case as a trial, and judges that as `tally run` does.
 
+use std::time::Duration;
+
 use tally_checkers::Registry;
 use tally_config::Plan;
 use tally_history::{
     Cause, Effect, ExtraRequest, FaultRecord, HostLoad, Line, Outcome, Purpose, ReadBack, RequestRecord,
-    Timeline, TrialWriter,
+    Timeline, TrialTime, TrialWriter,
 };
 use tally_trial::{LaneReport, TrialResult};
 
@@ -12,7 +14,15 @@ use super::case::{Arrivals, Case, Expects, Symptom, TIMEOUT, WARMUP};
 use crate::run::assess::{Judgement, judge};
 use crate::run::fixtures;
 
-pub(super) const MILLISECOND: u64 = 1_000_000;
+const MILLISECOND: u64 = 1_000_000;
+
+const fn ms(millis: u64) -> TrialTime {
+    TrialTime(millis * MILLISECOND)
+}
+
+pub(super) const fn in_ms(at: TrialTime) -> u64 {
+    at.0 / MILLISECOND
+}
 
 impl Case {
     fn file(&self) -> String {
@@ -143,7 +153,7 @@ impl Case {
         let format = tally_faults::format();
         let plan = Plan::expand(&tally_config::parse(&self.file(), format).unwrap(), format);
         let mut records = self.requests(&plan);
-        records.retain(|record| record.op.load == 0 && counts(record.op.intended / MILLISECOND));
+        records.retain(|record| record.op.load == 0 && counts(in_ms(record.op.intended)));
         let failed = records.iter().filter(|record| record.done.outcome != Outcome::Ok);
         (failed.count(), records.len())
     }
@@ -166,7 +176,7 @@ impl Case {
                 while due < self.end {
                     let record = self.request(records.len(), 0, user as u16 % self.nodes, due);
                     let timing = record.done.timing;
-                    due = timing.done.or(timing.gave_up).unwrap() / MILLISECOND + think;
+                    due = in_ms(timing.done.or(timing.gave_up).unwrap()) + think;
                     records.push(record);
                 }
             }
@@ -182,7 +192,7 @@ impl Case {
             })
         };
         let faults = self.all_faults().enumerate().map(|(number, (fault, kind))| {
-            let [start, end] = [fault.start, fault.end].map(|at| at * MILLISECOND);
+            let [start, end] = [fault.start, fault.end].map(ms);
             let nodes = (0..self.nodes).map(|node| format!("shop-{node}"));
             FaultRecord {
                 target: match (number < self.faults.len(), self.nodes) {
@@ -196,7 +206,7 @@ impl Case {
                 effective: seen(start).filter(|_| self.have_faults_struck),
                 healed: seen(end).filter(|_| self.have_faults_struck),
                 problem: (!self.have_faults_struck).then(|| "no request met it".to_owned()),
-                ..FaultRecord::planned(&format!("f{number}"), kind, "shop", start, end - start)
+                ..FaultRecord::planned(&format!("f{number}"), kind, "shop", start, end.since(start))
             }
         });
         faults.collect()
@@ -229,11 +239,11 @@ impl Case {
         for record in &records {
             report
                 .lag
-                .saturating_record(record.done.timing.sent.unwrap() - record.op.intended);
+                .saturating_record(record.done.timing.sent.unwrap().nanos_since(record.op.intended));
             writer.request(record).unwrap();
         }
         let overtime_end = overtime.iter().map(|record| record.op.intended).max();
-        let end = overtime_end.unwrap_or(0).max(self.end * MILLISECOND);
+        let end = overtime_end.unwrap_or_default().max(ms(self.end));
         let count = records.len() + overtime.len();
         for request in overtime {
             let purpose = Purpose::Recovery;
@@ -243,14 +253,14 @@ impl Case {
             writer.fault(fault).unwrap();
         }
         if self.is_read_back {
-            let read = fixtures::request(count as u64, end + TIMEOUT * MILLISECOND, 0, MILLISECOND);
+            let read = fixtures::request(count as u64, end.0 + TIMEOUT * MILLISECOND, 0, MILLISECOND);
             writer.document(tally_history::FINAL_READS, &[read]).unwrap();
         }
         if self.has_failing_reads {
             for n in 0..30 {
                 let read = ReadBack {
                     n,
-                    at: end + (TIMEOUT + n) * MILLISECOND,
+                    at: end + Duration::from_millis(TIMEOUT + n),
                     server_errors: 1,
                     ..ReadBack::default()
                 };
@@ -267,8 +277,8 @@ impl Case {
                 report,
             }],
             host: Some(HostLoad {
-                length: end,
-                contended: self.busy * MILLISECOND,
+                length: end.since(TrialTime::START),
+                contended: Duration::from_millis(self.busy),
                 ..HostLoad::default()
             }),
             ..TrialResult::default()

@@ -15,18 +15,18 @@ fn fault(role: &str, target: &str) -> FaultRecord {
         aftermath: tally_history::Aftermath::default(),
         recovered_by_load: [].into(),
         failing_by_load: [].into(),
-        planned: 90,
-        duration: 1_000,
-        requested: Some(95),
+        planned: TrialTime(90),
+        duration: Duration::from_micros(1),
+        requested: Some(TrialTime(95)),
         effective: Some(Effect {
-            at: 100,
+            at: TrialTime(100),
             evidence: "gone".into(),
         }),
         symptom: None,
         detected: None,
         recovered: None,
         healed: Some(Effect {
-            at: 900,
+            at: TrialTime(900),
             evidence: "back".into(),
         }),
         problem: None,
@@ -43,14 +43,14 @@ fn etcd_has_recovered_when_a_new_request_is_answered() {
     let observations = [observation(120, Step::RoleStarted, "control")];
     let answered = [(10, Some(20)), (90, Some(130)), (110, Some(650))];
     let answered = answered.map(|(intended, done)| Answered {
-        intended,
-        done,
+        intended: TrialTime(intended),
+        done: done.map(TrialTime),
         sets: Vec::new(),
     });
     let times = |answered: &[Answered]| {
         let mut records = [fault("control-plane", "etcd")];
         explain(&mut records, &observations, answered);
-        [&records[0].detected, &records[0].recovered].map(|effect| effect.as_ref().map(|effect| effect.at))
+        [&records[0].detected, &records[0].recovered].map(|effect| effect.as_ref().map(|effect| effect.at.0))
     };
     assert_eq!(times(&answered), [None, Some(650)]);
     assert_eq!(times(&answered[..2]), [None, None]);
@@ -71,20 +71,20 @@ fn only_later_observations_of_the_victim_count() {
     ];
     let answered = [
         Answered {
-            intended: 10,
-            done: Some(20),
+            intended: TrialTime(10),
+            done: Some(TrialTime(20)),
             sets: vec![set],
         },
         Answered {
-            intended: 300,
-            done: Some(800),
+            intended: TrialTime(300),
+            done: Some(TrialTime(800)),
             sets: vec![set],
         },
     ];
     let mut records = [fault("worker", "add-0/worker")];
     explain(&mut records, &observations, &answered);
-    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at), Some(200));
-    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
+    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at.0), Some(200));
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at.0), Some(800));
 }
 
 /// A set that is ready but answers nothing has not recovered: the first answer of the set that takes over counts.
@@ -99,13 +99,13 @@ fn a_set_that_answers_nothing_has_not_recovered() {
         observation(300, Step::PodReady, "add-0/replica-1"),
     ];
     let answered = |done, number| Answered {
-        intended: 110,
-        done: Some(done),
+        intended: TrialTime(110),
+        done: Some(TrialTime(done)),
         sets: vec![set(number)],
     };
     let mut records = [fault("follower", "add-0/replica-1")];
     explain(&mut records, &observations, &[answered(150, 0), answered(800, 1)]);
-    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at.0), Some(800));
 }
 
 /// The time until a repaired set is needed is no part of its recovery, but the time that a request waits for it is.
@@ -116,8 +116,8 @@ fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
         observation(300, Step::PodReady, "add-1/worker"),
     ];
     let answered = |intended, done, number| Answered {
-        intended,
-        done: Some(done),
+        intended: TrialTime(intended),
+        done: Some(TrialTime(done)),
         sets: vec![SetId {
             layer: Layer::Add,
             number,
@@ -131,7 +131,7 @@ fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
             &[answered(310, 320, 0), answered(needed, 9_000, 1)],
         );
         assert_eq!(
-            records[0].recovered.as_ref().map(|effect| effect.at),
+            records[0].recovered.as_ref().map(|effect| effect.at.0),
             Some(recovered)
         );
     }
@@ -143,9 +143,9 @@ fn a_rebuilt_set_recovers_when_the_fault_heals() {
     let observations = [observation(200, Step::FaultRaised, "add-0/worker")];
     let mut records = [fault("worker", "add-0/worker")];
     explain(&mut records, &observations, &[]);
-    let healed = records[0].healed.as_ref().map(|effect| effect.at);
+    let healed = records[0].healed.as_ref().map(|effect| effect.at.0);
     assert!(healed.is_some());
-    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), healed);
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at.0), healed);
 }
 
 /// A fault that was neither noticed nor repaired stays open.
@@ -164,23 +164,23 @@ fn a_control_plane_recovers_with_the_first_answer() {
     let observations = [observation(600, Step::RoleStarted, "control")];
     let answered = [
         Answered {
-            intended: 10,
-            done: Some(20),
+            intended: TrialTime(10),
+            done: Some(TrialTime(20)),
             sets: Vec::new(),
         },
         Answered {
-            intended: 110,
-            done: Some(650),
+            intended: TrialTime(110),
+            done: Some(TrialTime(650)),
             sets: Vec::new(),
         },
     ];
     let mut records = [fault("control-plane", "control-plane")];
     explain(&mut records, &observations, &answered);
-    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at), Some(600));
-    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(650));
+    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at.0), Some(600));
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at.0), Some(650));
     // A slow disk was over before another fault ended the process.
     let healed = Some(Effect {
-        at: 500,
+        at: TrialTime(500),
         evidence: "durable again".into(),
     });
     let mut records = [FaultRecord {
@@ -200,8 +200,8 @@ fn a_stale_answer_from_a_lost_set_does_not_count_as_recovery() {
         observation(250, Step::DrainStarted, "add-0/worker"),
     ];
     let answered = |done, number| Answered {
-        intended: 10,
-        done: Some(done),
+        intended: TrialTime(10),
+        done: Some(TrialTime(done)),
         sets: vec![SetId {
             layer: Layer::Add,
             number,
@@ -214,14 +214,14 @@ fn a_stale_answer_from_a_lost_set_does_not_count_as_recovery() {
             &observations,
             &[answered(950, 1), answered(read, 0)],
         );
-        assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(950));
+        assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at.0), Some(950));
     }
 }
 
 fn answer(intended: u64, done: u64, set: &str) -> Answered {
     Answered {
-        intended,
-        done: Some(done),
+        intended: TrialTime(intended),
+        done: Some(TrialTime(done)),
         sets: vec![set.parse().unwrap()],
     }
 }
@@ -236,7 +236,7 @@ fn pause(target: &str) -> FaultRecord {
 fn recovered(record: FaultRecord, observations: &[Observation], answered: &[Answered]) -> Option<u64> {
     let mut records = [record];
     explain(&mut records, observations, answered);
-    records[0].recovered.as_ref().map(|effect| effect.at)
+    records[0].recovered.as_ref().map(|effect| effect.at.0)
 }
 
 #[test]
@@ -287,7 +287,7 @@ proptest! {
         observations.push(observation(250, last_step, "add-0/worker"));
         let answered: Vec<_> = (5..300).map(|tick| answer(tick * 100 - 10, tick * 100, "add-1")).collect();
         let mut record = pause(&victims.join(", "));
-        record.healed.as_mut().unwrap().at = healed_at;
+        record.healed.as_mut().unwrap().at = TrialTime(healed_at);
         prop_assert_eq!(recovered(record, &observations, &answered), Some(500));
     }
 }
@@ -306,7 +306,7 @@ fn a_scale_down_does_not_end_an_unnoticed_stall() {
 #[test]
 fn the_detection_of_a_later_fault_is_not_that_of_an_unnoticed_one() {
     let mut kill = fault("follower", "add-0/replica-1");
-    kill.effective.as_mut().unwrap().at = 5_000;
+    kill.effective.as_mut().unwrap().at = TrialTime(5_000);
     let observations = [
         observation(5_100, Step::FaultRaised, "add-0/replica-1"),
         observation(5_200, Step::PodReady, "add-0/replica-1"),
@@ -314,7 +314,7 @@ fn the_detection_of_a_later_fault_is_not_that_of_an_unnoticed_one() {
     let answered = [answer(500, 910, "add-0"), answer(5_210, 5_220, "add-0")];
     let mut records = [pause("add-0/replica-1"), kill];
     explain(&mut records, &observations, &answered);
-    let times = records.map(|record| [record.detected, record.recovered].map(|effect| Some(effect?.at)));
+    let times = records.map(|record| [record.detected, record.recovered].map(|effect| Some(effect?.at.0)));
     assert_eq!(times, [[None, Some(910)], [Some(5_100), Some(5_220)]]);
 }
 
@@ -414,15 +414,15 @@ proptest! {
 #[test]
 fn under_an_http_load_a_fault_counts_only_if_that_load_went_through_its_set() {
     let request = |intended, number| Answered {
-        intended,
-        done: Some(intended + 10),
+        intended: TrialTime(intended),
+        done: Some(TrialTime(intended + 10)),
         sets: vec![SetId {
             layer: Layer::Call,
             number,
         }],
     };
     let slow_in_other_set = Answered {
-        done: Some(9_000_000),
+        done: Some(TrialTime(9_000_000)),
         ..request(300, 2)
     };
     for (victim, http, counts) in [
