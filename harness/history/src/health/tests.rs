@@ -1,6 +1,14 @@
 //! Outages and recoveries in constructed loads.
 
+mod counting;
+mod detection;
+mod open_verdicts;
 mod overtime;
+mod suspects;
+mod thresholds;
+mod trial;
+mod verdicts;
+mod windows;
 
 use std::ops::Range;
 
