@@ -54,6 +54,9 @@ mod responses;
 mod restarts;
 mod shards;
 
+#[cfg(test)]
+mod tests;
+
 pub use availability::AVAILABILITY;
 pub use checker::{AuditLimit, Checker, DEFAULT_AUDIT, OpLines, Options, Trial, quoted, step};
 pub use durability::REPLACED_WRITES;
