@@ -62,6 +62,8 @@ mod vote;
 /// Full PBFT: prepare among all, view changes, checkpoints, state transfer.
 pub mod pbft;
 
+pub mod invariants;
+
 /// Planted bugs, to prove that the checks find them.
 pub mod mutant;
 

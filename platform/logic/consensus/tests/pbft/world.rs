@@ -9,7 +9,7 @@ use tally_consensus::{Client as _, ClientEvent, Message, Outgoing, Replica as _}
 use tally_model::{Instant, NodeId, PlatformConfig, SetRecord};
 
 use crate::fixtures::{WORKER, config, first_record, identity, item, node, with_replaced};
-use crate::invariants::{Invariants, StepContext};
+use crate::invariants::Invariants;
 use crate::rng::Rng;
 
 /// One running instance of a replica. A twin has the index and the keys of another instance.
@@ -306,9 +306,8 @@ impl World {
 
     fn route(&mut self, number: usize, out: Vec<Outgoing>) {
         let instance = &self.instances[number];
-        let context = StepContext { number, instance };
-        if let Err(violation) = self.invariants.step(&context, &out) {
-            panic!("seed {}: {violation}", self.seed);
+        if let Err(violation) = self.invariants.step(number, instance, &out) {
+            panic!("seed {}, replica {}: {violation}", self.seed, instance.index);
         }
         let from = node(instance.index);
         for Outgoing { to, message } in out {
@@ -360,10 +359,7 @@ impl World {
                 panic!("seed {}: {violation}", self.seed);
             }
             match event {
-                ClientEvent::Send(Outgoing { to, message }) => {
-                    self.invariants.on_request(&message);
-                    self.post(WORKER, to, message);
-                }
+                ClientEvent::Send(Outgoing { to, message }) => self.post(WORKER, to, message),
                 other => self.reported.push(other),
             }
         }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use tally_consensus::{Digest, pbft};
 use tally_model::{Epoch, SetId};
 
-use super::pbft_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Sent, Violation};
+use crate::digest::Digest;
+use crate::pbft;
 
 /// The digest of a CHECKPOINT covers the client table and everything executed before it.
 #[derive(Debug, Default)]
@@ -24,8 +24,8 @@ impl Invariant for Checkpoints {
         "Castro and Liskov, OSDI'99, section 4.3"
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let Some((set, epoch, _, pbft::Body::Checkpoint(checkpoint))) = pbft_message(sent) else {
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let Some((set, epoch, _, pbft::Body::Checkpoint(checkpoint))) = sent.pbft() else {
             return Ok(());
         };
         let state = self
@@ -35,9 +35,9 @@ impl Invariant for Checkpoints {
         if *state == checkpoint.digest {
             return Ok(());
         }
-        Err(format!(
+        Err(Violation(format!(
             "{} has another state at place {} of {set} than others",
             sent.from, checkpoint.sequence
-        ))
+        )))
     }
 }

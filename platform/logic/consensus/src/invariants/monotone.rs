@@ -2,17 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use tally_consensus::pbft;
 use tally_model::Epoch;
-use tally_substrate::PodIndex;
 
-use super::pbft_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Process, Sent, Violation};
+use crate::pbft;
 
 /// The highest epoch and view that each member has asked for or opened.
 #[derive(Debug, Default)]
 pub(super) struct MonotonicViews {
-    views: BTreeMap<PodIndex, (Epoch, u32)>,
+    views: BTreeMap<Process, (Epoch, u32)>,
 }
 
 impl Invariant for MonotonicViews {
@@ -24,8 +22,8 @@ impl Invariant for MonotonicViews {
         "Castro and Liskov, OSDI'99, section 4.4"
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some((set, epoch, view, body)), Some(pod)) = (pbft_message(sent), sent.pod) else {
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let (Some((set, epoch, view, body)), Some(process)) = (sent.pbft(), sent.process) else {
             return Ok(());
         };
         let view = match body {
@@ -34,13 +32,13 @@ impl Invariant for MonotonicViews {
             // Other messages may carry an earlier view when they are retransmitted to a lagging member.
             _ => return Ok(()),
         };
-        let highest = self.views.entry(pod).or_insert((epoch, view));
+        let highest = self.views.entry(process).or_insert((epoch, view));
         let (highest_epoch, highest_view) = *highest;
         if epoch == highest_epoch && view < highest_view {
-            return Err(format!(
+            return Err(Violation(format!(
                 "{} of {set} went from view {highest_view} back to view {view}",
                 sent.from
-            ));
+            )));
         }
         *highest = (*highest).max((epoch, view));
         Ok(())

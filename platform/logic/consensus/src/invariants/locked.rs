@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_consensus::{Digest, pbft};
 use tally_model::{Epoch, SetId};
-use tally_substrate::PodIndex;
 
-use super::pbft_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Process, Sent, Violation};
+use crate::digest::Digest;
+use crate::pbft;
 
-/// The pods that sent a COMMIT, by view and batch.
-type Votes = BTreeMap<(u32, Digest), BTreeSet<PodIndex>>;
+/// The processes that sent a COMMIT, by view and batch.
+type Votes = BTreeMap<(u32, Digest), BTreeSet<Process>>;
 
 /// f+1 honest members that are alive and prepared a batch carry it into every later view.
 #[derive(Debug)]
@@ -19,7 +18,7 @@ pub(super) struct Locked {
     weak_quorum: usize,
     /// The votes for each set, epoch and sequence number.
     votes_by_position: BTreeMap<(SetId, Epoch, u64), Votes>,
-    gone_pods: BTreeSet<PodIndex>,
+    gone: BTreeSet<Process>,
 }
 
 impl Locked {
@@ -27,7 +26,7 @@ impl Locked {
         Self {
             weak_quorum,
             votes_by_position: BTreeMap::new(),
-            gone_pods: BTreeSet::new(),
+            gone: BTreeSet::new(),
         }
     }
 }
@@ -41,13 +40,13 @@ impl Invariant for Locked {
         "Castro and Liskov, OSDI'99, section 4.4"
     }
 
-    fn on_pod_gone(&mut self, pod: PodIndex) {
-        self.gone_pods.insert(pod);
+    fn on_process_gone(&mut self, process: Process) {
+        self.gone.insert(process);
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some((set, epoch, view, pbft::Body::Commit(commit))), Some(pod)) =
-            (pbft_message(sent), sent.pod)
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let (Some((set, epoch, view, pbft::Body::Commit(commit))), Some(process)) =
+            (sent.pbft(), sent.process)
         else {
             return Ok(());
         };
@@ -56,16 +55,19 @@ impl Invariant for Locked {
             .entry((set, epoch, commit.sequence))
             .or_default();
         // A retransmitted COMMIT was checked when it was first sent.
-        if !votes.entry((view, commit.digest)).or_default().insert(pod) {
+        if !votes.entry((view, commit.digest)).or_default().insert(process) {
             return Ok(());
         }
-        for ((earlier_view, digest), pods) in votes.iter() {
-            let living_voters = pods.iter().filter(|pod| !self.gone_pods.contains(pod)).count();
+        for ((earlier_view, digest), processes) in votes.iter() {
+            let living_voters = processes
+                .iter()
+                .filter(|process| !self.gone.contains(process))
+                .count();
             if *earlier_view < view && *digest != commit.digest && living_voters >= self.weak_quorum {
-                return Err(format!(
+                return Err(Violation(format!(
                     "{set} epoch {}: what was prepared at place {} in view {earlier_view} is another batch in view {view}",
                     epoch.0, commit.sequence
-                ));
+                )));
             }
         }
         Ok(())

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use tally_consensus::{Body, pbft};
 use tally_model::{Epoch, Outcome, SetId};
 
-use super::set_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Sent, Violation};
+use crate::message::Body;
+use crate::pbft;
 
 /// Identifies a request: set, epoch, and the slot and timestamp that the worker gave it. The epoch tells workers
 /// apart, because replacing a worker starts a new epoch.
@@ -27,10 +27,8 @@ impl Invariant for ExecutedOnce {
         "Castro and Liskov, OSDI'99, section 4.1"
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let Some(message) = set_message(sent) else {
-            return Ok(());
-        };
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let message = sent.message;
         let (slot, timestamp, sequence, outcomes) = match &message.body {
             Body::Reply(reply) => (reply.slot, reply.timestamp, reply.sequence, &reply.outcomes[..]),
             Body::Pbft(body) => match &**body {
@@ -49,9 +47,9 @@ impl Invariant for ExecutedOnce {
         if *first_sequence == sequence && *first_outcomes == *outcomes {
             return Ok(());
         }
-        Err(format!(
+        Err(Violation(format!(
             "{} replied {outcomes:?} at place {sequence} to request {timestamp} of slot {slot}, others {first_outcomes:?} at {first_sequence}",
             sent.from
-        ))
+        )))
     }
 }

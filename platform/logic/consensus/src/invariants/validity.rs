@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use tally_consensus::{Body, pbft};
 use tally_model::SetId;
 
-use super::set_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Sent, Violation};
+use crate::message::Body;
+use crate::pbft;
 
 /// The requests that workers sent: set, slot, timestamp.
 #[derive(Debug, Default)]
@@ -23,10 +23,8 @@ impl Invariant for Validity {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let Some(message) = set_message(sent) else {
-            return Ok(());
-        };
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let message = sent.message;
         let answered_request = match &message.body {
             Body::Propose(propose) => {
                 self.requested
@@ -49,9 +47,9 @@ impl Invariant for Validity {
             return Ok(());
         }
         let (set, slot, timestamp) = answered_request;
-        Err(format!(
+        Err(Violation(format!(
             "{} replied to request {timestamp} of slot {slot}, which no worker of {set} ever sent",
             sent.from
-        ))
+        )))
     }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use tally_consensus::{Body, Digest, pbft};
 use tally_model::{Epoch, SetId};
-use tally_substrate::PodIndex;
 
-use super::set_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Process, Sent, Violation};
+use crate::digest::Digest;
+use crate::message::Body;
+use crate::pbft;
 
 /// The messages that state something about a sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,11 +31,11 @@ enum Content {
     Requests(Vec<(u32, u8, u64)>),
 }
 
-/// The first statement of each pod for each position. A replacement is a new pod with its own key, so it starts
+/// The first statement of each process for each position. A replacement is a new process with its own key, so it starts
 /// afresh.
 #[derive(Debug, Default)]
 pub(super) struct NoEquivocation {
-    statements: BTreeMap<(PodIndex, SetId), BTreeMap<LogPosition, Content>>,
+    statements: BTreeMap<(Process, SetId), BTreeMap<LogPosition, Content>>,
 }
 
 /// What a message states, and for which position. A checkpoint holds across views, so it is filed under view 0.
@@ -89,18 +89,18 @@ impl Invariant for NoEquivocation {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn on_pod_gone(&mut self, pod: PodIndex) {
-        self.statements.retain(|(sender, _), _| *sender != pod);
+    fn on_process_gone(&mut self, process: Process) {
+        self.statements.retain(|(sender, _), _| *sender != process);
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some(message), Some(pod)) = (set_message(sent), sent.pod) else {
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let (message, Some(process)) = (sent.message, sent.process) else {
             return Ok(());
         };
         let Some((position, content)) = statement(message.view, message.epoch, &message.body) else {
             return Ok(());
         };
-        let earlier_statements = self.statements.entry((pod, message.set)).or_default();
+        let earlier_statements = self.statements.entry((process, message.set)).or_default();
         let first = earlier_statements
             .entry(position)
             .or_insert_with(|| content.clone());
@@ -108,9 +108,9 @@ impl Invariant for NoEquivocation {
             return Ok(());
         }
         let (_, epoch, view, sequence) = position;
-        Err(format!(
+        Err(Violation(format!(
             "{} said {first:?} and then {content:?} in epoch {} view {view} place {sequence}",
             sent.from, epoch.0
-        ))
+        )))
     }
 }

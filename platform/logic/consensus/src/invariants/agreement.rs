@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_consensus::{Digest, pbft};
 use tally_model::{Epoch, SetId};
-use tally_substrate::PodIndex;
 
-use super::pbft_message;
-use crate::invariant::{CheckResult, Invariant, Sent};
+use super::{Invariant, Process, Sent, Violation};
+use crate::digest::Digest;
+use crate::pbft;
 
 /// Set, epoch and sequence number.
 type LogPosition = (SetId, Epoch, u64);
@@ -17,8 +16,8 @@ type LogPosition = (SetId, Epoch, u64);
 pub(super) struct Agreement {
     /// f+1, where f is the number of faulty replicas that a set tolerates.
     weak_quorum: usize,
-    /// The pods that sent a COMMIT, by position, view and batch.
-    votes: BTreeMap<(LogPosition, u32, Digest), BTreeSet<PodIndex>>,
+    /// The processes that sent a COMMIT, by position, view and batch.
+    votes: BTreeMap<(LogPosition, u32, Digest), BTreeSet<Process>>,
     /// The batch that got f+1 COMMITs, by position and view.
     agreed: BTreeMap<(LogPosition, u32), Digest>,
 }
@@ -42,23 +41,23 @@ impl Invariant for Agreement {
         "Castro and Liskov, OSDI'99, section 4.2"
     }
 
-    fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some((set, epoch, view, pbft::Body::Commit(commit))), Some(pod)) =
-            (pbft_message(sent), sent.pod)
+    fn on_send(&mut self, sent: &Sent<'_>) -> Result<(), Violation> {
+        let (Some((set, epoch, view, pbft::Body::Commit(commit))), Some(process)) =
+            (sent.pbft(), sent.process)
         else {
             return Ok(());
         };
         let position = (set, epoch, commit.sequence);
         let votes = self.votes.entry((position, view, commit.digest)).or_default();
-        votes.insert(pod);
+        votes.insert(process);
         if votes.len() < self.weak_quorum {
             return Ok(());
         }
         match self.agreed.insert((position, view), commit.digest) {
-            Some(earlier_digest) if earlier_digest != commit.digest => Err(format!(
+            Some(earlier_digest) if earlier_digest != commit.digest => Err(Violation(format!(
                 "{set} epoch {} view {view}: two batches are prepared at place {}",
                 epoch.0, commit.sequence
-            )),
+            ))),
             _ => Ok(()),
         }
     }
