@@ -62,7 +62,7 @@ fn a_node_is_lost_only_on_kind_and_in_an_evaluation_of_its_own() {
     for (target, only) in [
         ("sim", "lost-node"),
         ("kube", "lost-node"),
-        ("kind", "lost-node,card"),
+        ("kind", "lost-node,surge"),
     ] {
         let err = plan(target, only).expect(2).err;
         assert!(err.contains("--target kind --only lost-node`"), "{err}");
@@ -72,10 +72,18 @@ fn a_node_is_lost_only_on_kind_and_in_an_evaluation_of_its_own() {
 /// All durations here are in virtual time.
 #[test]
 #[ignore = "long: run with --ignored"]
-fn the_card_records_scaling_reaction_critical_path_and_quorum_recovery() {
+fn the_first_three_topics_record_scaling_reaction_critical_path_and_quorum_recovery() {
     let sandbox = Sandbox::new();
     sandbox
-        .tally(&["evaluate", "--only", "card", "--trials", "1", "--out", "out"])
+        .tally(&[
+            "evaluate",
+            "--only",
+            "surge,dependent,quorum",
+            "--trials",
+            "1",
+            "--out",
+            "out",
+        ])
         .expect(0);
     let read = |name: &str| std::fs::read_to_string(sandbox.path("out").join(name)).unwrap();
     let figures = ["surge.csv", "dependent.csv", "quorum.csv"].map(read).concat();

@@ -30,7 +30,7 @@ use tally_runner::comparison::{
 };
 use tally_runner::run::{Interrupt, Settings};
 pub(crate) use topic::Topic;
-pub(crate) use topics::{ALL, TOPICS, card, select};
+pub(crate) use topics::{ALL, TOPICS, select};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_OVERHEAD: Duration = Duration::from_secs(30);

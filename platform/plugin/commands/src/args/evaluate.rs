@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::evaluation::{ALL, TOPICS, card};
+use crate::evaluation::{ALL, TOPICS};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
@@ -16,12 +16,12 @@ pub(crate) struct Evaluate {
     /// Trials of each arm; an interval needs six valid ones [default: 6, and 10 for scaling].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) trials: Option<u32>,
-    /// These topics, in place of the published ones: surge, dependent, quorum, checked, capacity and functions. `card` stands for the first three, and `all` for all but `lost-node`, which must be named alone. An existing README.md of the report keeps the others.
+    /// These topics, in place of the published ones: surge, dependent, quorum, checked, capacity and functions. `all` stands for all but `lost-node`, which must be named alone. An existing README.md of the report keeps the others.
     #[arg(
         long,
         value_name = "TOPIC,...",
         value_delimiter = ',',
-        value_parser = PossibleValuesParser::new([ALL, card::NAME].into_iter().chain(TOPICS.iter().map(|topic| topic.name)))
+        value_parser = PossibleValuesParser::new([ALL].into_iter().chain(TOPICS.iter().map(|topic| topic.name)))
     )]
     pub(crate) only: Vec<String>,
     /// Write the report (evaluation.html, README.md and its charts) here instead of beside the trials.

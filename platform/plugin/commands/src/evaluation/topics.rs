@@ -11,8 +11,8 @@
 //!
 //! The faults of a topic share one platform, because starting one takes longer than several of their windows.
 
-pub(crate) mod card;
 mod checked;
+mod headline;
 mod lost_node;
 
 use tally_platform_reports::OtherBaseline;
@@ -178,7 +178,6 @@ pub(crate) fn select(only: &[String]) -> Vec<&'static Topic> {
     let is_selected = |topic: &&Topic| {
         let selects = |name: &String| match name.as_str() {
             ALL => !topic.loses_node(),
-            card::NAME => card::TOPIC_NAMES.contains(&topic.name),
             name => name == topic.name,
         };
         only.iter().any(selects) || (only.is_empty() && PUBLISHED.contains(&topic.name))
@@ -188,9 +187,9 @@ pub(crate) fn select(only: &[String]) -> Vec<&'static Topic> {
 
 /// All topics, in reading order.
 pub(crate) const TOPICS: &[Topic] = &[
-    card::SURGE,
-    card::DEPENDENT,
-    card::QUORUM,
+    headline::SURGE,
+    headline::DEPENDENT,
+    headline::QUORUM,
     checked::CHECKED,
     checked::CAPACITY,
     Topic {

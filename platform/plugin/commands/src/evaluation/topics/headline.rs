@@ -1,4 +1,4 @@
-//! The topics of `--only card`, which show what Tally is for: request bursts, dependent expressions, and killed workers
+//! The topics that show what Tally is for: request bursts, dependent expressions, and killed workers
 //! and followers, with latency, scaling reaction and quorum recovery beside Kubernetes.
 
 use tally_platform_reports::{FurtherWait, OtherBaseline};
@@ -7,10 +7,6 @@ use super::{
     BURST_FIXED, DOWN_WINDOW, HPA_MODEL, HPA_TARGET, HPA_UP_PODS, PROTOCOL, SCALER, THRESHOLD_KEY, TRIALS,
 };
 use crate::evaluation::topic::{ArmSpec, Arms, Question, Topic};
-
-/// The value of `--only` that selects them.
-pub(crate) const NAME: &str = "card";
-pub(crate) const TOPIC_NAMES: [&str; 3] = [SURGE.name, DEPENDENT.name, QUORUM.name];
 
 // The results of tests/benchmarks/tune.py. Every arm has one shared pool.
 const TARGET: (&str, &str) = (HPA_TARGET, "1");
