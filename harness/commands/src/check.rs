@@ -1,7 +1,6 @@
 //! `tally check RUN...`: checks stored histories again with the current checker and the options of the run.
 //!
-//! Checking yields claims, which together decide the verdict. A *gap* is a missing part of the record, which rules out
-//! a pass.
+//! Checking yields claims, which together decide the verdict. A gap in the record rules out a pass.
 
 mod history;
 
