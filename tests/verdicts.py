@@ -19,6 +19,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 RELEASE = "c84a979a"
+# The last commit whose generators write times as plain numbers, as the release does.
+GENERATORS = "bccb908e"
 VERDICTS = "harness/runner/src/run/verdicts"
 
 # The longest comes first. Most seeds make several runs.
@@ -141,17 +143,22 @@ def many():
 
 
 def port(tree):
-    """Writes the release to `tree`, with today's generators."""
-    archive = subprocess.check_output(["git", "archive", RELEASE], cwd=ROOT)
-    subprocess.run(["tar", "-x", "-C", tree], input=archive, check=True)
+    """Writes the release to `tree`, with the later generators."""
+
+    def extract(commit, *paths):
+        archive = subprocess.check_output(["git", "archive", commit, *paths], cwd=ROOT)
+        subprocess.run(["tar", "-x", "-C", tree], input=archive, check=True)
+
+    extract(RELEASE)
     for name in ("apis", "laws"):
         shutil.rmtree(tree / VERDICTS / name)
-        shutil.copytree(ROOT / VERDICTS / name, tree / VERDICTS / name)
-    for name in ("apis.rs", "laws.rs", "logins.rs"):
-        shutil.copy(ROOT / VERDICTS / name, tree / VERDICTS)
-    today = (ROOT / f"{VERDICTS}.rs").read_text()
+    names = ("apis", "laws", "apis.rs", "laws.rs", "logins.rs")
+    extract(GENERATORS, *(f"{VERDICTS}/{name}" for name in names))
+    later = subprocess.check_output(
+        ["git", "show", f"{GENERATORS}:{VERDICTS}.rs"], cwd=ROOT, text=True
+    )
     with (tree / f"{VERDICTS}.rs").open("a") as file:
-        file.write(re.search(r"(?s)\nfn serve_in_turn\(.*?\n\}\n", today)[0])
+        file.write(re.search(r"(?s)\nfn serve_in_turn\(.*?\n\}\n", later)[0])
 
     for name, pattern, replacement in PORT:
         text, count = re.subn(pattern, replacement, (tree / name).read_text())
