@@ -1,11 +1,13 @@
-//! How often a comparison says of equal arms that one is better or worse, and how often a gate is wrong.
+//! The verdict of a comparison, how often it says of equal arms that one is better or worse, and how often a gate is wrong.
 
 use serde_json::json;
 use tally_config::CompareOrder;
-use tally_history::{Counts, Environment};
+use tally_history::{ArmTrial, Counts, Environment};
+use tally_output::Exit;
 use tally_reports::{Arm, ComparedRun, Comparison, Significance};
 use tally_workloads::Stream;
 
+use super::decision::{exit_of, is_open, verdict};
 use super::order::slots;
 
 /// Comparisons of each kind.
@@ -158,7 +160,7 @@ fn gate(factor: f64, seed: u64, environment: &Environment) -> (Option<bool>, usi
             let comparison = comparison.get_or_insert_with(|| Comparison::of(&arms, true, &[]).unwrap());
             comparison.gates.clear();
             comparison.apply_gates(&gates, &arms, &[]);
-            if !super::decision::is_open(comparison, 1) {
+            if !is_open(comparison, 1) {
                 break;
             }
         }
@@ -196,4 +198,88 @@ fn further_gates_keep_their_error_rates_although_they_look_after_every_pair() {
     assert!(at_limit.0 <= 0.05 && at_limit.1 <= 0.05);
     assert!(identical.0 >= 0.95 && identical.2 <= 12);
     assert!(slower.1 >= 0.95 && slower.2 <= 12);
+}
+
+/// A comparison of one pair, with gates that have these results.
+fn gated(results: &[Option<bool>], environment: &Environment) -> Comparison {
+    let arms = ["old", "new"].map(|label| Arm {
+        label: label.to_owned(),
+        runs: vec![result(1, (1.0, 1.0), environment)],
+    });
+    let mut comparison = Comparison::of(&arms, true, &[]).unwrap();
+    let gates = vec![tally_config::parse_gate("p50 > +10%").unwrap(); results.len()];
+    comparison.apply_gates(&gates, &arms, &[]);
+    for (gate, passed) in comparison.gates.iter_mut().zip(results) {
+        gate.passed = *passed;
+    }
+    comparison
+}
+
+#[test]
+fn a_comparison_has_the_worst_verdict_unless_its_trials_explain_an_undecided_gate() {
+    let environment = Environment::observe("test");
+    for (gates, trials, exit) in [
+        (vec![], None, None),
+        (vec![], Some(Exit::Fail), Some(Exit::Fail)),
+        (vec![Some(true)], None, Some(Exit::Pass)),
+        (
+            vec![Some(true), Some(false)],
+            Some(Exit::Inconclusive),
+            Some(Exit::Fail),
+        ),
+        (vec![None], Some(Exit::Pass), Some(Exit::Inconclusive)),
+        (vec![None], Some(Exit::Setup), Some(Exit::Setup)),
+    ] {
+        assert_eq!(
+            verdict(&gated(&gates, &environment), trials),
+            exit,
+            "{gates:?}, {trials:?}"
+        );
+    }
+    for (unsafe_arm, exit) in [(0, Exit::Pass), (1, Exit::Unsafe)] {
+        let mut comparison = gated(&[Some(true)], &environment);
+        comparison.arms[unsafe_arm].trials[0].verdict = Exit::Unsafe.word().into();
+        assert_eq!(verdict(&comparison, None), Some(exit));
+    }
+}
+
+#[test]
+fn a_comparison_is_open_while_a_gate_needs_pairs_and_none_has_failed() {
+    let mut comparison = gated(&[None], &Environment::observe("test"));
+    for (passed, needs_more_trials, pairs, expected) in [
+        (None, true, 5, true),
+        (None, false, 4, false),
+        (Some(true), false, 4, true),
+        (Some(true), false, 5, false),
+        (Some(true), false, 6, false),
+        (Some(false), true, 4, false),
+    ] {
+        let gate = &mut comparison.gates[0];
+        (gate.passed, gate.needs_more_trials, gate.trials) = (passed, needs_more_trials, pairs);
+        assert_eq!(
+            is_open(&comparison, 5),
+            expected,
+            "{passed:?}, {needs_more_trials}, {pairs}"
+        );
+    }
+}
+
+#[test]
+fn a_recorded_exit_code_that_is_no_verdict_is_a_bug() {
+    for (exit_code, exit) in [
+        (0, Exit::Pass),
+        (Exit::Unsafe.code(), Exit::Unsafe),
+        (99, Exit::Bug),
+    ] {
+        assert_eq!(
+            exit_of(&ArmTrial {
+                arm: 0,
+                pair: 1,
+                seed: 1,
+                run: None,
+                exit_code
+            }),
+            exit
+        );
+    }
 }

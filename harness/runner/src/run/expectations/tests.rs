@@ -1,5 +1,12 @@
 //! Tests that every metric of expectations has the value that its name promises, or no data.
 
+mod disturbances;
+mod faults;
+mod recorded;
+mod scenarios;
+mod values;
+mod waiting;
+
 use std::time::Duration;
 
 use tally_history::{

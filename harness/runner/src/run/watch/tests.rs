@@ -146,3 +146,54 @@ fn an_unhealthy_service_gets_no_fault() {
         assert!(stop.is_none_or(Stop::is_before_faults));
     }
 }
+
+#[test]
+fn only_an_expectation_with_abort_is_checked_while_the_load_runs() {
+    for abort in [false, true] {
+        let (experiment, plan) = watched("0s", "2s", &format!("that = 'goodput > 1'\nabort = {abort}"));
+        let watch = Watch::new(&experiment, &plan, Path::new("unused"));
+        assert_eq!((watch.may_abort(), watch.first_fault()), (abort, None));
+    }
+}
+
+#[test]
+fn a_fault_is_in_effect_from_when_it_is_due_until_its_first_record() {
+    let (experiment, plan) = watched("0s", "2s", "that = 'goodput > 1'");
+    let watch = Watch::new(&experiment, &plan, Path::new("unused"));
+    let requested = |now| {
+        Vec::from_iter(
+            watch
+                .fault_log_at(TrialTime(now))
+                .iter()
+                .map(|fault| fault.requested),
+        )
+    };
+    assert_eq!(requested(2 * SECOND - 1), []);
+    assert_eq!(requested(2 * SECOND), [Some(TrialTime(2 * SECOND))]);
+
+    for seconds in [3, 4] {
+        let requested = Some(TrialTime::from_secs(seconds));
+        watch.fault_ended(&FaultRecord {
+            requested,
+            ..in_effect_since_due(&plan.faults[0])
+        });
+    }
+    assert_eq!(requested(5 * SECOND), [Some(TrialTime(3 * SECOND))]);
+}
+
+#[test]
+fn health_is_checked_shortly_before_the_first_fault_unless_the_trial_has_ended() {
+    let due = 2 * SECOND - SECOND / 5;
+    for (now, is_checked) in [(due - 1, false), (due, true), (due + 1, true)] {
+        let root = tempfile::tempdir().unwrap();
+        let mut trial = TrialWriter::create(root.path()).unwrap();
+        let (experiment, plan) = watched("0s", "2s", "that = 'max(latency) < 1ms'\nwhen = 'before'");
+        let watch = Watch::new(&experiment, &plan, trial.directory());
+        write(&mut trial, 0..10, u64::MAX);
+        watch.wait_for_faults(&|| {}, &|| TrialTime(now), &|| true);
+        assert_eq!(
+            watch.stop_reason().map(|stop| stop.at),
+            is_checked.then_some(TrialTime(now))
+        );
+    }
+}
