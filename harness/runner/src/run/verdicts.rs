@@ -4,6 +4,7 @@
 //! only an expectation that it really missed. A store with an observable violation never passes.
 
 mod apis;
+mod census;
 mod custom_checker;
 mod laws;
 mod logins;
@@ -294,9 +295,9 @@ fn trial(
         faults,
         ..TrialResult::default()
     };
-    judge(checkers, &experiment, &plan, 1, &directory, finished, None, false)
-        .unwrap()
-        .0
+    let (judgement, _) = judge(checkers, &experiment, &plan, 1, &directory, finished, None, false).unwrap();
+    census::count_judgement(&judgement);
+    judgement
 }
 
 /// Whether the experiment's checks can show what the store did wrong.

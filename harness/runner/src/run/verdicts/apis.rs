@@ -31,6 +31,7 @@ use tally_trial::SharedWriter;
 use self::case::{Case, Defect, Delay, Login, Marks, Read, Step, Victim};
 use self::shop::{DOWNTIME, LOADING, Shop};
 use super::seeds;
+use crate::run::verdicts::census::{self, Census};
 
 fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Recorder) {
     let mut n = 0;
@@ -129,7 +130,7 @@ fn record(
 
     static OPTIONS: LazyLock<Options> = LazyLock::new(Options::default);
     let report = Registry::default().check(&TrialReader::at(directory.path()), &OPTIONS);
-    report.unwrap()
+    report.inspect(census::count_check).unwrap()
 }
 
 fn run(case: &Case) -> (CheckReport, Truth) {
@@ -244,6 +245,7 @@ impl Tally {
 
 #[test]
 fn generated_apis_get_their_true_verdict() {
+    let _census = Census::begin("apis");
     assert_true_verdicts(seeds(0..150));
 }
 
@@ -267,23 +269,29 @@ fn assert_true_verdicts(range: Range<u64>) {
     let seeds = std::sync::Mutex::new(range.clone());
     let next_case = || seeds.lock().unwrap().next().map(Case::draw);
 
-    let tally = std::sync::Mutex::new(Tally::default());
+    let results = std::sync::Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
             scope.spawn(|| {
                 while let Some(case) = next_case() {
                     let result = std::panic::catch_unwind(|| run(&case));
-                    let mut tally = tally.lock().unwrap();
-                    match result {
-                        Ok(result) => tally.add(&case, &result),
-                        Err(_) => tally.panicked.push(case.seed),
-                    }
+                    results.lock().unwrap().push((case, result));
                 }
             });
         }
     });
 
-    let tally = tally.into_inner().unwrap();
+    let mut tally = Tally::default();
+    for (case, result) in results.into_inner().unwrap() {
+        match result {
+            Ok(result) => {
+                // The census counts by thread, so it has not seen this run yet.
+                census::count_check(&result.0);
+                tally.add(&case, &result);
+            }
+            Err(_) => tally.panicked.push(case.seed),
+        }
+    }
     println!(
         "seeds {range:?}: {} passed, {} caught, {} wrongly accused, {} wrongly passed, {} miscounted; {} of {} clear cases inconclusive",
         tally.passed,
@@ -304,6 +312,7 @@ fn assert_true_verdicts(range: Range<u64>) {
 
 #[test]
 fn generated_apis_get_no_wrong_verdict_without_a_rehearsal_before_the_load() {
+    let _census = Census::begin("unrehearsed_apis");
     assert_no_wrong_verdicts_unrehearsed(seeds(0..30));
 }
 

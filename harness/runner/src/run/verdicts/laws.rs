@@ -27,6 +27,7 @@ use self::score::Score;
 use super::seeds;
 use crate::run::assess::Judgement;
 use crate::run::conclusion::{Trials, assemble};
+use crate::run::verdicts::census::Census;
 use crate::run::{Extent, fixtures, recheck, verdict, worst};
 
 /// A change to a run, and the verdicts before and after it that it must never give.
@@ -314,6 +315,7 @@ fn disturb(case: &mut Case, random: &mut ChaCha8Rng) {
 
 #[test]
 fn generated_runs_get_their_true_verdict_and_obey_the_laws() {
+    let _census = Census::begin("laws");
     assert_laws(seeds(0..30));
 }
 

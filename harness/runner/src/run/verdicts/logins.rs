@@ -23,6 +23,7 @@ use tally_trial::SharedWriter;
 
 use super::laws::score::Score;
 use super::seeds;
+use crate::run::verdicts::census::{self, Census};
 
 const SECOND: u64 = 1_000_000_000;
 const LIFETIME: u64 = 10 * SECOND;
@@ -404,6 +405,7 @@ fn run(case: Case) -> (Counts, Site) {
 
     let trial = TrialReader::at(directory.path());
     let report = Registry::default().check(&trial, &Options::default()).unwrap();
+    census::count_check(&report);
     let is_untested = |result: &CheckResult| {
         result.checker == CheckResult::RESPONSES && result.validity == Validity::CannotTell
     };
@@ -478,6 +480,7 @@ fn a_lifetime_of_a_second_excuses_no_denial_that_comes_at_once() {
 
 #[test]
 fn generated_logins_excuse_a_denial_only_after_a_fault_or_their_lifetime() {
+    let _census = Census::begin("logins");
     let (mut score, mut all_excused, mut all_leftovers) = (Score::default(), 0, 0);
     // Rare cases: a kill follows an expiry at once; a stale form token gets a 419; a cookie of a second seems to explain every denial.
     for seed in seeds(0..150).chain([150, 153, 1549]) {

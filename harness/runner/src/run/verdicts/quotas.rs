@@ -17,6 +17,7 @@ use tally_output::Exit;
 use tally_trial::TrialError;
 
 use super::{seeds, serve_in_turn, trial};
+use crate::run::verdicts::census::Census;
 
 const LATENCY: u64 = 10_000_000;
 const ITERATIONS_PER_USER: u32 = 4;
@@ -133,6 +134,7 @@ impl Transport for Site {
 
 #[test]
 fn generated_limits_on_logins_fail_only_if_the_loads_own_users_exceed_them() {
+    let _census = Census::begin("quotas");
     let (checkers, mut seen) = (Registry::default(), Vec::new());
     for seed in seeds(0..150) {
         let case = Case::draw(seed);

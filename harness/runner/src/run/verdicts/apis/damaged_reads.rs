@@ -8,6 +8,7 @@ use super::super::laws::score::Score;
 use super::case::{Case, Login, Read, pick};
 use super::damage::{Damage, Extent, Reply};
 use super::{UNMARKED, plain, run, seeds, verdict};
+use crate::run::verdicts::census::Census;
 
 /// A correct API whose check compares the fields of an item.
 fn draw_api(seed: u64, random: &mut ChaCha8Rng) -> Case {
@@ -33,6 +34,7 @@ fn draw_api(seed: u64, random: &mut ChaCha8Rng) -> Case {
 /// Each seed gives a service that keeps damaging some replies. Its twin does so only at first, or only in a burst.
 #[test]
 fn generated_reads_that_keep_failing_prevent_a_pass() {
+    let _census = Census::begin("failing_reads");
     use Reply::{CutShort, Page, Reset, Status};
     let mut score = Score::default();
     for seed in seeds(0..24) {

@@ -7,9 +7,11 @@ use tally_output::Exit;
 use super::case::{Case, Defect, Delay, Login, Read, pick};
 use super::equivalence::draw_redirecting;
 use super::{Tally, plain, run, seeds, verdict};
+use crate::run::verdicts::census::Census;
 
 #[test]
 fn generated_apis_get_no_wrong_verdict_behind_a_sign_in_page() {
+    let _census = Census::begin("sign_in_pages");
     let mut tally = Tally::default();
     // Rare cases: the page passes a check of the status alone, for a deleted item, for a lost one, and twice in the rehearsal.
     let drawn = seeds(0..12)
@@ -64,6 +66,7 @@ fn draw_prompt(seed: u64) -> Case {
 
 #[test]
 fn generated_apis_get_no_wrong_verdict_when_a_stated_lifetime_ends_among_the_reads() {
+    let _census = Census::begin("lifetimes");
     // Rare cases: a page of a listing shows no write before the login ends.
     let misled = seeds(0..16).chain([34, 117]).filter(|seed| {
         let drawn = Case {

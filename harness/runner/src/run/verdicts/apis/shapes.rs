@@ -14,6 +14,7 @@ use tally_output::Exit;
 
 use super::case::pick;
 use super::{seeds, verdict};
+use crate::run::verdicts::census::Census;
 use notes::Notes;
 
 /// Every write is redirected to a page with the body of a success, and only this field, which is not sent, says where.
@@ -466,6 +467,7 @@ fn assert_true_verdicts(range: Range<u64>) {
 
 #[test]
 fn generated_shapes_get_their_true_verdict() {
+    let _census = Census::begin("shapes");
     assert_true_verdicts(seeds(0..150));
 }
 

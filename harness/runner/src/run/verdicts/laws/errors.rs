@@ -8,6 +8,7 @@ use super::case::{Arrivals, Case, DEADLINE, Expects, FAILURES, FOREVER, Symptom,
 use super::score::Score;
 use super::{plain, seeds};
 use crate::run::sentence::sentence;
+use crate::run::verdicts::census::Census;
 
 /// A service that fails `share` of its requests all the time, with any load, fault and expectation.
 fn failing(seed: u64, share: f64) -> Case {
@@ -71,6 +72,7 @@ impl Case {
 /// Each seed gives a service that fails between 0.05 % and all of its requests, and a twin that fails none.
 #[test]
 fn generated_errors_at_any_share_get_their_true_verdict_beside_any_expectation() {
+    let _census = Census::begin("errors");
     let mut score = Score::default();
     for seed in seeds(0..40) {
         let share = 2_000_f64.powf(-ChaCha8Rng::seed_from_u64(!seed).random_range(0.0..1.0));
@@ -131,6 +133,7 @@ fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught
 /// time, so the only true verdict is *cannot tell*. One twin answers until the fault, and one lets them wait beyond its deadline.
 #[test]
 fn generated_hangs_before_a_fault_do_not_pass_and_fail_only_if_they_outlast_it() {
+    let _census = Census::begin("hangs");
     let mut wrong = Vec::new();
     for seed in seeds(0..40) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);

@@ -10,6 +10,7 @@ use super::case::{Arrivals, Case, Expects, FAILURES, FOREVER, Symptom, Trouble, 
 use super::score::Score;
 use super::{plain, seeds};
 use crate::run::sentence::sentence;
+use crate::run::verdicts::census::Census;
 
 const ARRIVALS: [Arrivals; 4] = [
     Arrivals::Constant,
@@ -76,6 +77,7 @@ impl Case {
 /// Each seed gives a correct service, and a twin that is down, has a node down, or fails half of a load that is not sparse.
 #[test]
 fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
+    let _census = Census::begin("faults_anywhere");
     let mut score = Score::default();
     // A rare case: the users of one node hang from the start, and send too few requests to exceed the budget.
     for seed in seeds(0..24).chain([2_729]) {
@@ -102,6 +104,7 @@ fn generated_faults_anywhere_neither_hide_a_lasting_failure_nor_accuse() {
 /// convinces, and a later one has to be longer, so about one run in 50 passes. A streak of five would pass one in three.
 #[test]
 fn generated_scattered_errors_after_a_late_restart_seldom_pass() {
+    let _census = Census::begin("scattered_errors");
     let (mut runs, mut passes) = (0, 0);
     for seed in seeds(0..24) {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);

@@ -9,6 +9,7 @@ use tally_output::Exit;
 use super::case::{Arrivals, Case, DEADLINE, Expects, FAILURES, Symptom, Trouble, WARMUP, pick};
 use super::score::Score;
 use super::{plain, seeds};
+use crate::run::verdicts::census::Census;
 use crate::run::worst;
 
 const MAX_FAULTS: usize = 4;
@@ -93,6 +94,7 @@ impl Case {
 /// Each seed gives two runs. `TALLY_TEST_SEEDS=0..50000` and `--nocapture` print the counts for 100,000.
 #[test]
 fn generated_overlapping_faults_get_their_true_verdict_with_or_without_harmless_ones() {
+    let _census = Census::begin("overlaps");
     assert_true_verdicts(seeds(0..30));
 }
 

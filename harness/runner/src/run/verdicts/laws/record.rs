@@ -13,6 +13,7 @@ use tally_trial::{LaneReport, TrialResult};
 use super::case::{Arrivals, Case, Expects, Symptom, TIMEOUT, WARMUP};
 use crate::run::assess::{Judgement, judge};
 use crate::run::fixtures;
+use crate::run::verdicts::census;
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -283,7 +284,7 @@ impl Case {
             }),
             ..TrialResult::default()
         };
-        judge(
+        let (judgement, _) = judge(
             &Registry::default(),
             &experiment,
             &plan,
@@ -293,7 +294,8 @@ impl Case {
             None,
             false,
         )
-        .unwrap()
-        .0
+        .unwrap();
+        census::count_judgement(&judgement);
+        judgement
     }
 }
