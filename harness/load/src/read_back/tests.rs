@@ -1,0 +1,6 @@
+//! Tests of the read-back, without a network or a clock.
+
+mod passes;
+mod rehearsal;
+mod rules;
+mod support;
