@@ -36,6 +36,9 @@ mod subject;
 mod visibility;
 mod writes;
 
+#[cfg(test)]
+mod tests;
+
 use std::cell::RefCell;
 use std::sync::PoisonError;
 use std::time::Duration;

@@ -34,6 +34,9 @@ mod verdicts;
 mod warnings;
 mod watch;
 
+#[cfg(test)]
+mod tests;
+
 pub use checking::check_options;
 pub use claims::{Extent, of_checkers};
 pub use conclusion::Finished;

@@ -2,5 +2,4 @@
 
 mod passes;
 mod rehearsal;
-mod rules;
 mod support;
