@@ -39,11 +39,12 @@ pub fn recheck(
 fn recorded_disturbance(claims: &[&Claim]) -> Option<Reason> {
     claims
         .iter()
-        .filter(|claim| claim.subject == ClaimSubject::Checker)
+        // The one claim on all violations has no name; those on single checkers have theirs.
+        .filter(|claim| claim.subject == ClaimSubject::Checker && claim.name.is_empty())
         .find_map(|claim| match claim.state {
-            ClaimState::Unknown(
-                reason @ (Reason::BusyMachine | Reason::GeneratorLate | Reason::Crowded | Reason::Tunnel),
-            ) => Some(reason),
+            // That is interference, which is found again among the trial's logs.
+            ClaimState::Unknown(Reason::Unchecked) => None,
+            ClaimState::Unknown(reason) => Some(reason),
             _ => None,
         })
 }

@@ -252,6 +252,39 @@ fn a_later_check_excuses_overdue_requests_only_as_the_run_did() {
 }
 
 #[test]
+fn a_later_check_repeats_the_claims_of_the_run_whatever_excused_its_slowness() {
+    use Reason::{Crowded, Driver, NoMoreRequests, PacketsDropped, SettingsChanged, Tunnel};
+
+    let disturbances = [BusyMachine, Crowded, Driver, GeneratorLate, Tunnel];
+    let invalidities = [NoMoreRequests, PacketsDropped, RecordIncomplete, SettingsChanged];
+    let excuses = disturbances
+        .into_iter()
+        .chain(invalidities)
+        .map(Some)
+        .chain([None]);
+    for excuse in excuses {
+        for safety in [Safety::Clean, Safety::Incomplete, Safety::Broken, Safety::Unsafe] {
+            for extent in [Extent::Whole, Extent::Cut] {
+                let untested = Doubt::new("cause", "remedy").untested();
+                let mut check = CheckReport {
+                    safety,
+                    checkers: vec![CheckResult::new("durability", &[], 1, false, Some(untested))],
+                    ..CheckReport::default()
+                };
+                check.too_slow = 1;
+                let of_run = of_checkers(&check, extent, excuse);
+                let report = RunReport {
+                    claims: of_run.clone(),
+                    ..stored(of_run[0].clone())
+                };
+                let later = recheck(&mut check, extent, Some(&report), 1);
+                assert_eq!(later, of_run, "{excuse:?}, {safety:?}, {extent:?}");
+            }
+        }
+    }
+}
+
+#[test]
 fn a_later_check_excuses_a_stall_only_on_a_busy_machine_and_as_the_only_violation() {
     let stall = Some(Duration::from_secs(1));
     for (excuse, stall_overrun, violations, state) in [
