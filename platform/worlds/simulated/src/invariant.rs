@@ -24,7 +24,7 @@ pub(crate) struct Sent<'a> {
 /// The result of a check; the error describes the violation.
 pub(crate) type CheckResult = Result<(), String>;
 
-/// A property that must hold throughout a run. Each has a file in `invariants/`.
+/// A property that must hold throughout a run.
 pub(crate) trait Invariant: std::fmt::Debug + Send {
     /// A short name, for reports and commands.
     fn name(&self) -> &'static str;

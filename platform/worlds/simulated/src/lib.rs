@@ -25,7 +25,8 @@
 //! - A *pod* is a simulated worker or replica.
 //! - The *costs* are the durations that the simulation assumes, such as that of a commit or a network hop.
 //! - The *trace* is a hash of all events of a run.
-//! - An *invariant* is a property that must hold throughout a run. Each has a file in `invariants/`.
+//! - An *invariant* is a property that must hold throughout a run. Each has a file in `invariants/`, here or in
+//!   `tally-consensus`.
 //! - A *swarm* is many runs, in each of which a seed determines the platform, the load and the faults. Faults happen in
 //!   the *safety phase*. In the *liveness phase* they have ended, and every accepted request must be answered.
 //! - *Twins* are two correct replicas with one identity. Together they act like a Byzantine replica that contradicts
