@@ -14,7 +14,7 @@ from pathlib import Path
 FIRST_LIMIT = 60
 MARGIN = 5
 LIMIT_WITHOUT_MUTANTS = 300
-# Bisecting with a slow test takes minutes, so those that pass or fail within so many seconds get the first turn.
+# Bisecting with a slow test takes minutes, so those that fail within so many seconds get the first turn.
 QUICK = 1
 # A mutant may fill a vector in a loop that never ends.
 MEMORY_LIMIT = 6 << 30
@@ -46,7 +46,8 @@ class Hunt:
 
         def try_if_quick(executable, test):
             start = time.monotonic()
-            if not self.run(executable, test, self.alive, QUICK)[0]:
+            # It is not cut short: a test that serves its own FUSE mount never ends if it is killed.
+            if not self.run(executable, test, self.alive, FIRST_LIMIT)[0]:
                 if time.monotonic() - start >= QUICK:
                     return False
                 self.try_test(executable, test)
