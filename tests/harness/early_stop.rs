@@ -71,7 +71,6 @@ fn warning(done: &Done) -> String {
 /// An expectation with `abort` ends the trial when it has failed for its grace time. Current faults end, later ones are not
 /// injected, missing answers are neither lost nor awaited, and the expectation has failed.
 #[test]
-#[ignore = "long: run with --ignored"]
 fn an_expectation_that_aborts_ends_the_trial() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {
