@@ -40,17 +40,27 @@ impl Analysis {
                 Some(load) => fault.recovered_by_load.get(load).copied(),
                 None => fault.recovered.as_ref().map(|effect| effect.at),
             };
-            let time_to_recover = since_effect(recovered);
             // Without a recovery under load, the gap that is still open when the load ends is this fault's, and its length is unknown.
             let recovered_under_load = recovered.is_some() && recovered <= self.last_arrival;
             let is_known_longest = |gap: &u64| is_of_plugin || recovered_under_load || *gap >= final_gap;
+            let answer_gap = gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due);
+            let longest_wait = self.longest_wait(selection, window::of_fault(fault));
+
+            // A fault is dated from its request, so a few successes can slip in before it takes hold. They are no recovery
+            // from a stall: a time in which a request waited and none succeeded, although too briefly for an outage.
+            let had_no_outage = match &selection.load {
+                Some(load) => !fault.aftermath.proven_by_load.contains_key(load),
+                None => fault.had_no_outage(),
+            };
+            let stall = answer_gap
+                .min(longest_wait)
+                .filter(|_| had_no_outage && !is_of_plugin);
             FaultTimes {
                 name: fault.name.clone(),
                 time_to_detect: since_effect(fault.detected.as_ref().map(|effect| effect.at)),
-                time_to_recover,
-                answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due)
-                    .filter(is_known_longest),
-                longest_wait: self.longest_wait(selection, window::of_fault(fault)),
+                time_to_recover: since_effect(recovered).map(|time| time.max(stall.unwrap_or(0))),
+                answer_gap: answer_gap.filter(is_known_longest),
+                longest_wait,
             }
         };
         self.faults.iter().map(times).collect()
