@@ -172,7 +172,7 @@ fn a_finding_keeps_its_first_examples_in_any_order() {
 
 #[test]
 fn a_quote_is_cut_after_80_characters() {
-    let text = "é".repeat(80);
+    let text = "\u{e9}".repeat(80);
     assert_eq!(quoted(&text), format!("`{text}`"));
     assert_eq!(quoted(&format!("{text}x")), format!("`{text}...`"));
 }
