@@ -5,7 +5,8 @@ Needs cargo-mutants, which lists the possible bugs in the files of .cargo/mutant
 takes a quarter of an hour for one that is missed. This script builds a whole sample into one copy of the workspace instead, each bug
 behind a switch, and runs every test once with all switches on. If a test fails, it bisects for the bugs that fail it alone.
 
-It prints the missed bugs with their diffs, and fails unless nine in ten were caught.
+It prints the missed bugs with their diffs, and fails unless nine in ten were caught. A test that a bug makes hang is killed, and can
+leave its platform running or its disk mounted, so use a machine that you can discard.
 """
 
 import argparse
