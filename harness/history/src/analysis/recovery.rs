@@ -33,7 +33,8 @@ impl Analysis {
         let final_gap = arrivals
             .last()
             .map_or(0, |last| self.rows.last_due.nanos_since(*last));
-        let times = |fault: &FaultRecord| {
+        let times_by_load = self.fault_times_by_load(selection);
+        let times = |(index, fault): (usize, &FaultRecord)| {
             let since_effect =
                 |later: Option<TrialTime>| Some(later?.nanos_since(fault.effective.as_ref()?.at));
             let recovered = match &selection.load {
@@ -52,8 +53,11 @@ impl Analysis {
                 Some(load) => !fault.aftermath.proven_by_load.contains_key(load),
                 None => fault.had_no_outage(),
             };
-            let stall = answer_gap
-                .min(longest_wait)
+            let stalls = times_by_load
+                .iter()
+                .map(|times| times[index].answer_gap.min(times[index].longest_wait));
+            let stall = stalls
+                .fold(answer_gap.min(longest_wait), Ord::max)
                 .filter(|_| had_no_outage && !is_of_plugin);
             FaultTimes {
                 name: fault.name.clone(),
@@ -63,7 +67,21 @@ impl Analysis {
                 longest_wait,
             }
         };
-        self.faults.iter().map(times).collect()
+        self.faults.iter().enumerate().map(times).collect()
+    }
+
+    /// The times of each of several loads in `selection`, if a fault had no outage: one load's successes hide another's stall.
+    fn fault_times_by_load(&self, selection: &Selection) -> Vec<Vec<FaultTimes>> {
+        let loads = &self.classes.contract.loads;
+        if selection.load.is_some() || loads.len() < 2 || !self.faults.iter().any(FaultRecord::had_no_outage)
+        {
+            return Vec::new();
+        }
+        let of_loads = loads.iter().map(|load| Selection {
+            load: Some(load.name.clone()),
+            ..selection.clone()
+        });
+        of_loads.map(|selection| self.fault_times(&selection)).collect()
     }
 
     /// See [`FaultTimes::longest_wait`]. It can far exceed the time to recover: a service may answer new requests while those
