@@ -1,8 +1,8 @@
 //! Measures how much CPU Tally takes from a service on the same machine.
 //!
-//! A busy sending thread reduces its impact in two ways: it sends in batches, and it gives up real-time priority (it is
-//! *demoted*). Time counts as *crowded* while that thread is saturated, or while the machine is saturated and Tally has
-//! a real share in that. Latency measured then may be caused by Tally.
+//! A busy sending thread reduces its impact in two ways: it sends in batches, and it gives up real-time priority. Time
+//! counts as crowded while that thread is saturated, or while the machine is saturated and Tally has a real share in
+//! that.
 
 use std::fs::File;
 use std::num::NonZero;

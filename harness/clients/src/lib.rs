@@ -16,10 +16,14 @@
 //!   on responses. The *supply* gives a sending thread the requests of either, and names each by an `id`.
 //! - The *pool* has the connections of one sending thread. A `slot` number is an index into its fixed table of
 //!   connections. The type `Slot` is something else: the state of a request in the supply.
+//! - A *draining* connection takes no more requests, and is closed after its last response.
+//! - A connection's *owner* is the virtual user for whom it is reserved.
+//! - An *upload* is the body of an HTTP request, kept apart from its other bytes in pieces that many requests share.
 //! - A *follow-up* is a retry or a redirect.
 //! - A request is *resolved* once it has its final outcome.
 //! - A request is *exposed* once an attempt may have taken effect on the server. If it is then given up, its outcome is
 //!   unknown.
+//! - Time is *crowded* while Tally uses so much CPU that it may slow down a service on the same machine.
 //! - A *ticket* identifies a request that the server has accepted and completes later; see `Options::extract_ticket`.
 //! - An *origin* is a server other than the target that requests may go to.
 //! - A *driver* is a program of the user's that performs operations on behalf of Tally. Its *host* is the Tally process

@@ -1,5 +1,5 @@
-//! The origins that requests may go to. A *named* origin is given in a step of a scenario. A *discovered* origin is on
-//! an allowed host, and is added when a redirect or a URL from a response leads to it.
+//! The origins that requests may go to. The steps of a scenario name some. Others, on allowed hosts, are added when a
+//! redirect or a URL from a response leads to them.
 //!
 //! Hosts are resolved before the run, so that the sending thread never waits for DNS.
 

@@ -1,7 +1,6 @@
 //! The connections of one sending thread, and which of them gets a request.
 //!
-//! An *address* is an index into the pool's list of server addresses. A connection that is *draining* takes no more
-//! requests, and is closed after its last response.
+//! An argument named `address` is an index into the pool's list of server addresses.
 
 mod owned;
 mod websockets;

@@ -1,10 +1,9 @@
 //! Prepares requests ahead of time and collects the records of finished ones; one such thread runs beside each sending thread.
 //!
-//! This way the sending thread never serialises, allocates or waits for a consumer: records that the live channel cannot take at
-//! once are kept here and forwarded later, in full. Requests are made, sent and given back block by block, so that memory holds
-//! what is due soon and what is not resolved yet, whatever the length of the schedule.
-//!
-//! The *live channel* is [`Options::live_records`].
+//! This way the sending thread never serialises, allocates or waits for a consumer: records that the channel
+//! [`Options::live_records`] cannot take at once are kept here and forwarded later, in full. Requests are made, sent
+//! and given back block by block, so that memory holds what is due soon and what is not resolved yet, whatever the
+//! length of the schedule.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};

@@ -38,8 +38,7 @@ pub trait Source: Debug + Send + Sync {
     /// Appends the bytes of request `index`.
     fn write(&self, index: usize, bytes: &mut Vec<u8>);
 
-    /// Like [`Self::write`], but may return an *upload* instead of appending it: the body of an HTTP request, in pieces that many
-    /// requests share.
+    /// Like [`Self::write`], but may return the body as an upload instead of appending it.
     fn write_sharing(&self, index: usize, bytes: &mut Vec<u8>) -> Vec<Bytes> {
         self.write(index, bytes);
         Vec::new()

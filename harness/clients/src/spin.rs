@@ -1,7 +1,7 @@
 //! How long to spin before a due time, and how much of a CPU that may cost.
 //!
-//! A sleep may end late, so the sending thread wakes early and busy-waits until the due time. The *window* is how early it
-//! wakes.
+//! A sleep may end late, so the sending thread wakes early and busy-waits until the due time. [`Window`] decides how
+//! early.
 
 use crate::options::Spin;
 

@@ -1,8 +1,8 @@
 //! Learns from the responses so far how promptly the sending thread must act. Most of its CPU time goes into waking up and spinning.
 //!
-//! A *prompt* read happens as soon as a response arrives. A *deferred* read waits until the thread wakes for its next send,
-//! and takes the response's time from the kernel's timestamp. In a closed loop with many requests in flight, the thread lets
-//! responses *gather* for a short sleep, and then reads them with one wake-up and few system calls.
+//! The thread reads a response as soon as it arrives, or defers the read until it wakes for its next send and takes the
+//! response's time from the kernel's timestamp. In a closed loop with many requests in flight, it sleeps briefly while
+//! responses gather, and then reads them with one wake-up and few system calls.
 
 /// At the start, reads are deferred only after this many consecutive reads that could have waited.
 const FIRST_PROMPT_READS: u32 = 64;

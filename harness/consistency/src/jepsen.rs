@@ -1,7 +1,7 @@
 //! Reads and writes histories in the formats of the Jepsen test framework: EDN, JSON, and (for reading) its log lines.
 //!
-//! A history is a list of events. A client *process* begins an operation with an `invoke` event, and completes it with
-//! `ok`, `fail` or `info` (outcome unknown). The *nemesis* is the process that injects faults.
+//! A history is a list of events. A process begins an operation with an `invoke` event, and completes it with `ok`,
+//! `fail` or `info` (outcome unknown).
 
 mod edn;
 mod events;

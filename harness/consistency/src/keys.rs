@@ -1,7 +1,6 @@
 //! What generators share: the keys in use, unique values, and the opening of a load.
 //!
-//! The *opening* is the first operations of a load: one for each *goal*, which is an outcome that the checker needs
-//! to see, such as a rejected compare-and-set. After the opening, operations are drawn at random.
+//! The opening has one operation for each goal. After it, operations are drawn at random.
 
 use std::collections::{BTreeSet, VecDeque};
 

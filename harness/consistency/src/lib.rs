@@ -7,10 +7,19 @@
 //!   the guarantees that the service promises.
 //! - A *key* names one instance of that type. A *function* is a kind of operation, such as `read` or `add`.
 //! - A *generator* chooses the operations of a load. A *call* is one that it has chosen, with its arguments.
+//! - The *opening* is the first operations of a load. It aims at each *goal*: an outcome that the checker needs to see,
+//!   such as a rejected compare-and-set.
 //! - A *history* has the operations of one model, each with its start, its end and its outcome.
 //! - A *final read* comes after the service had time to converge, so what it misses is lost.
 //! - An *anomaly* is a kind of violation, such as a lost element or a lock with two holders.
 //! - The *exposure* of a history is its coverage: the situations in which a violation would have shown.
+//!
+//! Of single models and formats:
+//!
+//! - A *mismatch* is a compare-and-set that failed because the register held another value.
+//! - A *drain* empties a queue at the end.
+//! - A *fencing token* is a number that the service returns with each grant of a lock.
+//! - In Jepsen's histories, a *process* is a client, or the *nemesis*, which injects faults.
 //!
 //! # Example
 //!

@@ -1,4 +1,4 @@
-//! Connections that are reserved for one virtual user, their *owner*; see [`crate::Options::connects_per_user`].
+//! Connections that have an owner; see [`crate::Options::connects_per_user`].
 
 use super::{Choice, List, Pool};
 

@@ -1,5 +1,4 @@
-//! The lock model: a lock never has two holders, and its fencing tokens grow. A *fencing token* is a number that the
-//! service returns with each grant.
+//! The lock model: a lock never has two holders, and its fencing tokens grow.
 //!
 //! In one iteration a client sends `prepare` (if the load has it), `acquire`, `renew` (likewise) and, after a pause,
 //! `release`.

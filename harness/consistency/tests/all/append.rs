@@ -15,7 +15,7 @@ const LEVELS: [Isolation; 4] = [ReadCommitted, SnapshotIsolation, Serializable, 
 
 type Database = [Vec<Value>; 2];
 
-/// Runs a transaction on the last of `states`, by the state-based definitions of Crooks et al. (*Seeing is Believing*, 2017).
+/// Runs a transaction on the last of `states`, by the state-based definitions of Crooks et al. ("Seeing is Believing", 2017).
 fn commit(isolation: Isolation, states: &[Database], txn: &Op) -> Option<Database> {
     let latest = states.last().unwrap();
     let run = |visible: &[Database]| {

@@ -1,4 +1,4 @@
-//! Checks list-append transactions against an isolation level, after Kingsbury and Alvaro (*Elle*, VLDB 2020).
+//! Checks list-append transactions against an isolation level, after Kingsbury and Alvaro ("Elle", VLDB 2020).
 //!
 //! Each element is appended once, so a read of a list reveals the order of its versions. That gives Adya's dependencies between
 //! transactions, and each isolation level forbids certain cycles of them.

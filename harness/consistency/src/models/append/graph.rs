@@ -46,7 +46,7 @@ impl Edge {
 pub(super) enum Rule {
     /// Cycles whose edges all have this kind, or one that [`Kind`] declares before it.
     UpTo(Kind),
-    /// Those that snapshot isolation forbids (Cerone and Gotsman, *Analysing Snapshot Isolation*, 2016).
+    /// Those that snapshot isolation forbids (Cerone and Gotsman, "Analysing Snapshot Isolation", 2016).
     NoAdjacentReadWrite,
 }
 

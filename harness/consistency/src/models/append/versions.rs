@@ -1,8 +1,8 @@
 //! Infers the version order of each key and the dependencies that follow from it, and reports anomalies that need no cycle.
 //!
-//! Each element is appended once, so the longest read of a list gives the order of its appends, the *version order*.
-//! If a transaction read `[1 2]` and the longest read is `[1 2 3]`, it comes after the append of 2 and before the
-//! append of 3. A `txn` is the index of a transaction in the history.
+//! Each element is appended once, so the longest read of a list gives the order of its appends, and thus of its
+//! versions. If a transaction read `[1 2]` and the longest read is `[1 2 3]`, it comes after the append of 2 and before
+//! the append of 3. A `txn` is the index of a transaction in the history.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -1,10 +1,7 @@
 //! Makes clients contend for a lock at any rate, by letting some of them hold it until another has asked for it.
 //!
-//! The *guard* does so every now and then. The *witness* takes a lock before a fault and holds it until another client has asked
-//! for it afterwards. It has a key of its own if the requests have one, so that the other clients go on during the fault.
-//!
-//! A *rival* is a client that asks for a lock while the guard or the witness holds it. Times are nanoseconds since
-//! the start of the trial.
+//! A [`Holder`] waits for such a rival in one of two roles: [`GUARD`] every now and then, and [`WITNESS`] across a
+//! fault. Times are nanoseconds since the start of the trial.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,7 +61,10 @@ struct Holder {
 }
 
 // The two roles, as indices into `Contention::holders`.
+/// Holds a lock until another client has asked for it. The next follows [`GUARD_INTERVAL`] after its release.
 const GUARD: usize = 0;
+/// Takes a lock before a fault, and holds it until another client has asked for it afterwards. It has a key of its own if
+/// the requests have one, so that the other clients go on during the fault.
 const WITNESS: usize = 1;
 
 struct WitnessTimes {

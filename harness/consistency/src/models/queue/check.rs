@@ -1,7 +1,7 @@
 //! Checks queues in O(n log n). A dequeue that returns nothing is never a violation, as few brokers promise otherwise.
 //!
-//! A *drain* empties the queue at the end. An acknowledged element that was not delivered by then is lost, unless a
-//! dequeue whose response never arrived may have taken it. Operations are identified by their index in the history.
+//! An acknowledged element that was not delivered by the end of a drain is lost, unless a dequeue whose response never
+//! arrived may have taken it. Operations are identified by their index in the history.
 
 use std::collections::BTreeMap;
 

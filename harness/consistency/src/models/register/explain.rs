@@ -1,8 +1,8 @@
 //! Shrinks a violation of linearizability to a minimal set of operations, and puts it into words.
 //!
-//! Deleting a write would make its reads wrong for a reason that the history does not have. So an operation is *weakened* instead: a
-//! read is dropped, and a write may have happened within its interval or not at all. What remains is impossible whatever the other
-//! operations did.
+//! Deleting a write would make its reads wrong for a reason that the history does not have. So the shrinker only
+//! weakens what it knows: it drops a read, and assumes that a write may have happened within its interval or not at
+//! all. What remains is impossible whatever the other operations did.
 
 use super::search::{Call, Decision, Solver, short_step_limit};
 use super::states::Effect;

@@ -1,5 +1,9 @@
 //! Searches for a linearization of one register: Wing and Gong's backtracking with Lowe's cache of visited configurations.
 //!
+//! The search takes one operation after another into the linearization, and caches each configuration that it reaches:
+//! the operations taken so far, with the state in which they leave the register. It must take those that are marked
+//! [`Call::is_required`]. The others, such as a write without a response, are optional.
+//!
 //! The problem is NP-complete. These rules keep the search small without changing its result:
 //!
 //! - A read that fits the current state is taken at once.
@@ -8,12 +12,6 @@
 //! - An optional operation is tried last, and never directly before a write.
 //! - A configuration is skipped if it was visited with a subset of its optional operations.
 //! - There is no backtracking past a read that overlaps nothing, because every linearization is in the same state there.
-//!
-//! A *required* operation has to appear in the linearization. An *optional* one, such as a write without a response,
-//! may be left out. To *take* an operation is to append it to the linearization.
-//!
-//! A *mismatch* is a compare-and-set that failed because the register held another value. A *configuration* is a point
-//! of the search: the operations taken so far, and the state in which they leave the register.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
 //! Decides in O(n log n) whether the reads and writes of one key are linearizable, if every written value is unique.
 //!
-//! After Gibbons and Korach (*Testing Shared Memories*, 1997). A write and the reads of its value form a *group*; `first_end` is when
-//! the earliest of them ended, `last_start` when the latest began. If `A.first_end < B.last_start`, group A must be ordered before group B. The
-//! history is linearizable exactly if no two groups must each precede the other, and no read returns a value that was not written
-//! yet.
+//! After Gibbons and Korach ("Testing Shared Memories", 1997). If `A.first_end < B.last_start` for two [`Group`]s, A
+//! must be ordered before B. The history is linearizable exactly if no two groups must each precede the other, and no
+//! read returns a value that was not written yet.
 //!
 //! Operations are added in the order in which they ended. Only a read can create a conflict, so that read is the one to blame; it
 //! is then left out, and later operations are not blamed for it.
@@ -91,6 +90,7 @@ impl Endpoint {
     }
 }
 
+/// A write and the reads of its value.
 #[derive(Clone, Copy, Debug)]
 struct Group {
     /// The earliest end in the group.
