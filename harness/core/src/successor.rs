@@ -1,6 +1,6 @@
 //! Delays a fault until a new node has taken up the role that the fault is aimed at.
 //!
-//! For example, one fault kills the leader, and a second waits for the election and then kills the *successor*.
+//! For example, one fault kills the leader, and a second waits for the election and then kills the new leader.
 
 use tally_history::Victim;
 

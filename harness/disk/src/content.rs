@@ -1,8 +1,8 @@
 //! The content of one file, which can be rolled back to its last sync.
 //!
-//! The current bytes are in its backing file. Before a synced page is first changed, it is copied to the same offset of
-//! a sparse *undo file*. Appended pages and large holes need no copy: a page without a copy either still has its synced
-//! bytes in the backing file, or lies beyond the end of that file and held zeros.
+//! The current bytes are in its backing file. So that a change can be undone, a synced page is first copied to the same
+//! offset of a second, sparse file. Appended pages and large holes need no copy: a page without a copy either still has
+//! its synced bytes in the backing file, or lies beyond the end of that file and held zeros.
 //!
 //! A failed sync marks its pages clean, as ext4, XFS and Btrfs do (Rebello et al., "Can Applications Recover from fsync Failures?",
 //! ATC 2020): later syncs skip them until they are written again. Reads still return them, as the page cache does on ext4 and XFS.

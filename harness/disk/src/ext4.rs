@@ -1,7 +1,8 @@
 //! What is known about a crash state on ext4 with its default options.
 //!
-//! *Observed* needs a witness for everything that the crash did: a program in `differential/witnesses.rs` after which a real ext4
-//! was in such a state. *Avoided* needs a documented guarantee that `differential.rs` has never seen broken.
+//! [`OnExt4::Observed`] needs a witness for everything that the crash did: a program in `differential/witnesses.rs`
+//! after which a real ext4 was in such a state. [`OnExt4::Avoided`] needs a documented guarantee that `differential.rs`
+//! has never seen broken.
 
 use serde::{Deserialize, Serialize};
 

@@ -10,6 +10,7 @@
 //! - A *power loss* kills the program and rolls its disk back to a *crash state*: what a real disk could hold
 //!   afterwards.
 //! - A change is *durable* once no power loss can undo it.
+//! - A *transaction* is a batch of metadata changes that become durable together, as in the journal of ext4.
 //! - A *trigger* names the call at which the power is to fail, such as the third sync of a log file. It *strikes* when
 //!   that call arrives.
 //! - A *site* is a place at which a crash or an error can be aimed: one type of call, on one family of files, in one

@@ -1,7 +1,7 @@
 //! Chooses the unsynced changes of a file that survive a power loss, and applies them again to its synced content.
 //!
-//! A *torn* file keeps its changes up to some point, which may lie inside a write. In a *reordered* file, any block may
-//! miss a write although other blocks have later ones.
+//! With [`DataState::Torn`], a file keeps its changes up to some point, which may lie inside a write. With
+//! [`DataState::Reordered`], any block may miss a write although other blocks have later ones.
 //!
 //! A sector is written whole or not at all, and never holds a later write without the earlier ones to that sector, because the
 //! kernel writes it from one cached page. Nothing else is promised before a sync (Pillai et al., OSDI 2014).

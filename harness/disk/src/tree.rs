@@ -1,8 +1,8 @@
 //! The in-memory file system: inodes, directory entries, and the record of what is not yet durable.
 //!
-//! It imitates ext4, where every metadata change joins the running *transaction* of the file system's journal, and a
-//! sync that needs one of those changes commits them all. The field `journal` is something else: the list of unsynced
-//! changes to file contents.
+//! It imitates ext4, where every metadata change joins the running transaction, and a sync that needs one of those
+//! changes commits them all. The field `journal` is not ext4's journal, but the list of unsynced changes to file
+//! contents.
 //!
 //! The kernel checks permissions, file types and loops before it calls (`fs/namei.c`), so those checks are not
 //! repeated.

@@ -1,6 +1,6 @@
 //! Intercepts the syncs that FUSE does not pass on: `sync`, `syncfs`, and the range of an `msync`.
 //!
-//! Programs run under a seccomp [`filter`] that *holds* these calls until a listener thread has applied them to the
+//! Programs run under a seccomp [`filter`], so that these calls wait until a listener thread has applied them to the
 //! disk. Any other effect of the filter on a program is recorded as an [`Interference`].
 //!
 //! Without `CAP_SYS_ADMIN` a filter needs `no_new_privs`, and neither can be undone. So a dedicated launcher thread

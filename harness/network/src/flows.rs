@@ -1,7 +1,7 @@
 //! Finds the node that a packet is for, and tracks which end of each connection is the server.
 //!
 //! Each node has a network namespace of its own, yet may dial another node at `127.0.0.1`. The destination of such a
-//! packet is found from its port: by the ports that the nodes *declare* in the layout, or else by their open sockets.
+//! packet is found from its port: by the ports that the layout lists for each node, or else by the nodes' open sockets.
 
 use rustc_hash::FxHashMap;
 

@@ -1,7 +1,7 @@
 //! Detects the exits of a driver.
 //!
-//! A driver runs under a *host* process that restarts it, so the supervisor sees no process end. Instead the host
-//! prints a line for each exit, which this module finds in the output.
+//! The host outlives its driver, so the supervisor sees no process end. Instead the host prints a line for each exit,
+//! which this module finds in the output.
 
 use std::fmt;
 

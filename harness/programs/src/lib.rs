@@ -11,7 +11,8 @@
 //!   them on request, and also when Tally is gone, even by `kill -9`.
 //! - An *instruction* is a message from Tally to the supervisor of an instance, and an *event* is one in return.
 //! - A *view* is what Tally knows of an instance from its events, such as how often it has been killed.
-//! - A *driver* is a program of the user's that carries out Tally's operations on the system under test.
+//! - A *driver* is a program of the user's that carries out Tally's operations on the system under test. Its
+//!   *host* is the process that runs it, and restarts it when it exits.
 //!
 //! # Example
 //!

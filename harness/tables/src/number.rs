@@ -1,7 +1,7 @@
 //! Numbers as spreadsheets write them: `363.0`, `3.63E+02`, `1 234`, `1,234.5` and `1.234,5`.
 //!
-//! Locales disagree on `.` and `,`, so `1.234` has two *readings*: 1234, or a little more than 1. The other numbers of
-//! the table decide: if it also has `1,5`, the comma is decimal and `1.234` is 1234.
+//! Locales disagree on `.` and `,`, so `1.234` may be 1234, or a little more than 1. The other numbers of the table
+//! decide: if it also has `1,5`, the comma is decimal and `1.234` is 1234.
 
 /// What a number can mean.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,8 +3,7 @@
 //! A cell holds what it held at the last sync that covered it, or anything that was written there since. The same goes for a
 //! length, and for a name, which only a sync of its directory or of the file system covers (fsync(2), open(2), msync(2)).
 //!
-//! A *cell* is 1 KiB of a file, and its *mark* is the character that fills it. An *inner sync* is a sync of a range
-//! that did not itself extend the file.
+//! `program.rs` describes how a file is written as cells of 1 KiB, each filled with one character of [`MARKS`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};

@@ -1,7 +1,8 @@
 //! Configures netfilter over netlink: a queue that hands packets to this process, the nftables rules that feed it, and
 //! rules that redirect connections. The constants come from the headers in `linux/netfilter/`.
 //!
-//! Each fault in a namespace takes one *slot*, which determines its queue number, its table and its firewall mark.
+//! Several faults can share a namespace: each takes a free number below [`SLOTS`], which determines its queue number,
+//! its table and its firewall mark.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};

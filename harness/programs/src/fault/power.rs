@@ -1,6 +1,6 @@
 //! Confirms that a simulated power loss happened, and records what each file lost.
 //!
-//! The trigger of a power loss *misses* if its call does not come in time.
+//! If the call that the trigger names does not come in time, the supervisor reports `Event::Missed`.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Supervises a command fault: starts it, checks whether it is in effect, and ends it in time or when Tally is gone.
 //!
-//! The user gives up to three commands: `do` starts the fault, `undo` ends it, and `proof` *holds* (exits with 0) while
-//! the fault is in effect.
+//! The user gives up to three commands: `do` starts the fault, `undo` ends it, and `proof` exits with 0 while the fault
+//! is in effect.
 
 use std::io::{self, PipeReader, Read as _};
 use std::path::Path;

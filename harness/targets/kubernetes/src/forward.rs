@@ -1,6 +1,6 @@
 //! A local port that forwards connections through the API server to a workload's ready pods, round-robin.
 //!
-//! Each connection gets a *tunnel* of its own: a WebSocket to the API server, which relays it through the kubelet.
+//! Each connection gets a tunnel of its own.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, OnceLock};

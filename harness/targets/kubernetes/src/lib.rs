@@ -16,6 +16,7 @@
 //!   the next run can restore the workload if this one is killed.
 //! - The *view* is the present state of the workload, as the watches of the API server have reported it.
 //! - The *roster* says which pod is which named node, if `[target]` has the key `pods`.
+//! - A *tunnel* is here a WebSocket to the API server, which relays one connection through the kubelet to a pod.
 //!
 //! # Example
 //!

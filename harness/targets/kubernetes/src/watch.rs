@@ -2,8 +2,6 @@
 //!
 //! Each `report_*` function is a loop that runs as a background task. It turns the changes of one kind of object into
 //! facts for the `View`.
-//!
-//! A *rise* is a status whose pressure is above 1 when that of the previous status was not.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -78,8 +76,9 @@ pub(crate) async fn report_autoscaler(
                 Change::Applied(object) if scales_workload(&object) => {
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
-                    // At a rise, the pods' latest samples are those that the autoscaler has just read, so their age shows
-                    // how late it saw the load. They are not fetched again while the pressure stays high.
+                    // When the pressure has just risen above 1, the pods' latest samples are those that the autoscaler
+                    // has read, so their age shows how late it saw the load. They are not fetched again while the
+                    // pressure stays high.
                     let sample_age = if detect_rise(pressure, &was_high) && uses_only_pod_samples(spec) {
                         oldest_sample_age(&samples, &labels).await
                     } else {

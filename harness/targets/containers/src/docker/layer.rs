@@ -1,4 +1,5 @@
-//! Looks for the load's writes in a container's *layer*: the files that it has written outside its volumes.
+//! Looks for the load's writes in the files that a container has written outside its volumes, which Docker keeps in its
+//! writable layer.
 //!
 //! Docker restarts a container with its layer, so a kill loses none of it. The next deploy loses all of it.
 
