@@ -4,7 +4,7 @@
 //! Among many compared numbers, some differ by chance. So the intervals of a family of differences are widened to hold 95 %
 //! jointly (Bonferroni), or as far as the number of trials allows.
 //!
-//! Sources: Hollander, Wolfe and Chicken, *Nonparametric Statistical Methods* (3rd ed.), 3.1 to 3.3 (signed ranks: Hodges and
+//! Sources: Hollander, Wolfe and Chicken, "Nonparametric Statistical Methods" (3rd ed.), 3.1 to 3.3 (signed ranks: Hodges and
 //! Lehmann's estimate, Tukey's interval), 3.6 (order statistics), 4.1 to 4.3 (rank sums: Moses' interval).
 
 pub(crate) mod sequential;
@@ -179,8 +179,8 @@ fn approximate_critical_value(mean: f64, variance: f64, tail: f64) -> Option<usi
     )
 }
 
-/// The quantile of the normal distribution that leaves `tail` above, within 0.00045: Abramowitz and Stegun, *Handbook of Mathematical
-/// Functions*, 26.2.23.
+/// The quantile of the normal distribution that leaves `tail` above, within 0.00045: Abramowitz and Stegun, "Handbook of Mathematical
+/// Functions", 26.2.23.
 fn normal_quantile(tail: f64) -> f64 {
     let t = (-2.0 * tail.ln()).sqrt();
     let numerator = 2.515_517 + t * (0.802_853 + t * 0.010_328);

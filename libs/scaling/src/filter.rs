@@ -6,7 +6,7 @@
 //! Rejecting it would blind the filter for seconds after a real jump.
 //!
 //! The notation is the usual one: `x` is the state, here `[log rate, trend]`, `p` its covariance, `z` a measurement,
-//! and `h` the row that maps the state to a measurement. The *innovation* is the measurement minus its prediction.
+//! and `h` the row that maps the state to a measurement.
 
 /// Squared standardised innovation above which a measurement is an outlier: three standard deviations.
 const OUTLIER_THRESHOLD: f64 = 9.0;

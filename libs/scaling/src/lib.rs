@@ -11,6 +11,8 @@
 //!
 //! - The *depth* of a layer counts its waiting and running tasks.
 //! - A *report* gives a layer's statistics for one `Interval`, such as its arrivals and completions.
+//! - The *plan* is the experiment's schedule of load.
+//! - A filter's *innovation* is a measurement minus its prediction.
 //! - A *surge* is a sudden jump of the arrival rate.
 //! - The *lead* time is how far ahead a set must be requested.
 //! - A *shadow* is a policy whose decisions are only recorded.

@@ -1,8 +1,8 @@
 //! Remembers how much capacity recurring surges kept busy.
 //!
 //! A surge is served late for as long as new sets take to start, so only sets that are already running help. One surge
-//! is no evidence of another: the reserve is the work that two of them needed. *Work* is measured in busy slots: 100
-//! tasks a second of 50 ms each are a work of 5.
+//! is no evidence of another: the reserve is the work that two of them needed, in busy slots. For example, 100 tasks a
+//! second of 50 ms each keep 5 slots busy.
 
 use std::time::Duration;
 

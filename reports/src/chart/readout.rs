@@ -12,7 +12,7 @@ const MAX_STOPS: f64 = 240.0;
 /// The start and end in seconds, and the label, of something that lasted, such as a fault.
 pub(super) type Period = (f64, f64, String);
 
-/// The values of a plot at the *stops* where the pointer can rest. Each list has an item per stop, separated by `|`, and holds
+/// The values of a plot wherever the pointer can stop. Each list has an item per stop, separated by `|`, and holds
 /// nothing but formatted numbers.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Readout {

@@ -1,11 +1,11 @@
 //! Bounds on the median of paired differences that hold however often one looks, so that trials can be added until they decide.
 //!
-//! If the median is at some value, each difference falls on either side of it like a coin. The sign test rejects that value once
-//! few enough differences *dissent*, by lying on the other side than the rest. How few is a group-sequential boundary with a look
-//! after every pair: up to the nth, it may spend 5 % * (1 - 4/n) of error on each side, which never adds up to more than 5 %.
-//! The probabilities are exact, and assume only that pairs are independent.
+//! If the median is at some value, each difference falls on either side of it like a coin. The sign test rejects that
+//! value once few enough differences lie on the other side than the rest (`dissents` counts them). How few is a
+//! group-sequential boundary with a look after every pair: up to the nth, it may spend 5 % * (1 - 4/n) of error on each
+//! side, which never adds up to more than 5 %. The probabilities are exact, and assume only that pairs are independent.
 //!
-//! Source: Lan and DeMets, *Discrete sequential boundaries for clinical trials*, Biometrika 70 (1983), for spending functions.
+//! Source: Lan and DeMets, "Discrete sequential boundaries for clinical trials", Biometrika 70 (1983), for spending functions.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
-//! `clairvoyant` and `static-optimum` know the *plan*, the experiment's schedule of load, in advance. They cannot be
-//! deployed, and serve as references for the other policies.
+//! `clairvoyant` and `static-optimum` know the plan in advance. They cannot be deployed, and serve as references for
+//! the other policies.
 
 use std::time::Duration;
 

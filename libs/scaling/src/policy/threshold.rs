@@ -7,7 +7,7 @@ use crate::{Decision, Policy, Rules, Signal};
 
 /// A layer with `n` sets is overloaded when more than `threshold * n` tasks wait or are worked on; then it gets as many sets
 /// as have at most `threshold` tasks each. It loses one set when, for `scale_down_after` without a break, fewer sets
-/// would have had at most *half* the threshold each. The factor of two is the hysteresis: while the depth stays within
+/// would have had at most half the threshold each. The factor of two is the hysteresis: while the depth stays within
 /// a factor of two, the number of sets moves in one direction only.
 #[derive(Clone, Debug)]
 pub struct Threshold {

@@ -1,13 +1,13 @@
-//! `threshold-report`: a baseline that takes the original report literally. Every enqueue checks the layer's depth, and
+//! `threshold-report`: a baseline that takes the original design literally. Every enqueue checks the layer's depth, and
 //! adds a set if it is above the threshold.
 //!
-//! The *report* is "Serverless Platform from Scratch", which Tally's platform implements; see `docs/report-map.md`.
+//! That design is "Serverless Platform from Scratch", which Tally's platform implements; see `docs/report-map.md`.
 
 use crate::{Decision, Policy, Rules, Signal};
 
 /// Every enqueue that sees a depth above the threshold asks for one more set, so a burst of B tasks asks for about B - 4
 /// at the default threshold of 4.
-/// Sets that are starting do not count, and none is ever removed. The maximum is a safety limit that the report does not
+/// Sets that are starting do not count, and none is ever removed. The maximum is a safety limit that the design does not
 /// have.
 #[derive(Clone, Debug)]
 pub struct ThresholdReport {

@@ -24,8 +24,8 @@ pub(super) fn propose(
     }
 }
 
-/// The ratio times the *ready* replicas, which can ask for fewer replicas although the ratio is above 1. Where no pod exists, ready or not,
-/// there is nothing to multiply: that is an error, which leaves the size as it is.
+/// The ratio times only those replicas that are ready, which can ask for fewer replicas although the ratio is above 1.
+/// Where no pod exists, ready or not, there is nothing to multiply: that is an error, which leaves the size as it is.
 fn by_value(target: i64, usage: i64, scale: &Scale, calculation: &Calculation) -> Result<Proposal, String> {
     let ratio = usage as f64 / target as f64;
     let replicas = if scale.requested == 0 {
