@@ -1,5 +1,5 @@
-//! Hashes for the consensus protocols. Each kind of data is hashed under its own context string (its *domain*), and
-//! each part is prefixed with its length. So a job cannot pass for a batch, nor the parts `ab`, `c` for `a`, `bc`.
+//! Hashes for the consensus protocols. Each kind of data is hashed under the context string of its `Domain`, and each
+//! part is prefixed with its length. So a job cannot pass for a batch, nor the parts `ab`, `c` for `a`, `bc`.
 
 use std::sync::LazyLock;
 

@@ -19,12 +19,19 @@
 //! - A *timestamp* is a counter that grows with each batch of a slot, and so tells a new one from a retransmission.
 //! - The *leader* is the replica that *orders* batches: it gives each a sequence number. The others are *followers*.
 //!   PBFT calls them the *primary* and the *backups*.
-//! - A *view* is the period in which one replica is the primary.
-//! - A *checkpoint* is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest,
-//!   and those signatures are its *proof*.
-//! - A *learner* is a new replica of `pbft`, which does not vote until it has installed a proven state.
 //! - A *round* of `collect` is one batch with its votes.
 //! - A *suite* is a choice of signature and digest algorithms.
+//!
+//! ## In `pbft`
+//!
+//! - A *view* is the period in which one replica is the primary.
+//! - A batch that the primary has ordered is *prepared* with 2f matching PREPAREs, and *committed* with 2f+1 COMMITs.
+//! - The *null request* is an empty batch, which fills a gap in the sequence numbers.
+//! - A *checkpoint* is a snapshot of the replicated state. It is *stable* once 2f+1 replicas have signed its digest,
+//!   and those signatures are its *proof*.
+//! - The low *watermark* is the last stable checkpoint, and the high one is a fixed window above it.
+//! - A membership is *announced* once the control plane has sent it to a replica, which is before it takes effect.
+//! - A *learner* is a new replica, which does not vote until it has installed a proven state.
 //!
 //! # Example
 //!

@@ -1,8 +1,8 @@
 //! The worker's side of the `collect` protocol: proposes batches of jobs to the leader, verifies the votes in its
 //! replies, and reports replicas that are silent or faulty.
 //!
-//! To *suspect* a replica is to report it to the control plane for replacement. A replacement begins a new epoch, in
-//! which unanswered batches are proposed again.
+//! The control plane replaces a replica that is reported as a suspect. That begins a new epoch, in which unanswered
+//! batches are proposed again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A PBFT replica's past, current and announced epochs.
 //!
-//! The control plane *announces* a new membership, but it takes effect only once the current members have ordered it
-//! like a request (see `reconfiguration.rs`).
+//! An announced membership takes effect only once the current members have ordered it like a request (see
+//! `reconfiguration.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! A PBFT replica's message log, with one entry per sequence number.
 //!
-//! Once the primary's PRE-PREPARE has assigned a batch to a number, the number is *prepared* with 2f matching PREPAREs,
-//! and *committed* with 2f+1 COMMITs. The log accepts only numbers between two *watermarks*: the low one is the last
-//! stable checkpoint, and the high one is a fixed window (L in the PBFT paper, OSDI'99) above it.
+//! An entry holds the batch that the primary's PRE-PREPARE has assigned to its number, and the PREPAREs and COMMITs for
+//! it. The log accepts only numbers between the watermarks, whose distance is L in the PBFT paper (OSDI'99).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

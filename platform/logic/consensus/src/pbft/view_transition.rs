@@ -2,7 +2,7 @@
 //!
 //! A replica that gives up on the primary broadcasts VIEW-CHANGE, with proofs of the batches that it has prepared. The
 //! next primary collects 2f+1 of these and broadcasts NEW-VIEW, which gives those batches the same sequence numbers
-//! again. Gaps are filled with an empty batch, the *null request*.
+//! again. Gaps are filled with the null request.
 
 use tally_model::NodeId;
 
