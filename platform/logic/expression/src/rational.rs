@@ -1,6 +1,5 @@
-//! An exact rational with bounded terms: machine words while they suffice, big integers beyond.
-//!
-//! The *terms* of a rational are its numerator and its denominator.
+//! An exact rational whose terms, the numerator and the denominator, are bounded: machine words while they suffice, big
+//! integers beyond.
 
 use num_bigint::BigInt;
 use num_integer::Integer;
