@@ -128,7 +128,7 @@ pub const FORBIDDEN_CHARACTERS: [char; 3] = ['\0', '\u{fffe}', '\u{ffff}'];
 pub struct Version(pub [u8; 32]);
 
 impl Version {
-    /// The version of every *synthetic* function: one that has a service time in place of a module, and returns its input.
+    /// The version of every synthetic function, which has no module to hash.
     pub const SYNTHETIC: Self = Self([0; 32]);
 }
 

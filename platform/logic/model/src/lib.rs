@@ -17,6 +17,7 @@
 //!   and `direct` has no worker. The manual calls a set a replica group.
 //! - A *layer* is a pool of sets that take the same kind of task and are scaled together. The manual calls it a pool.
 //! - A *slot* of a member holds one task for its *service time*, the simulated duration of the task.
+//! - A *synthetic* function has a service time in place of a WebAssembly module, and returns its input.
 //! - An *incarnation* counts how often a member was replaced. A replacement keeps the name and has a key of its own.
 //! - An *epoch* is one version of a set's membership. A set's *record* is the stored list of its members.
 //! - A *role* is one service of the platform, written as a state machine without IO. Its *driver* does the IO. The

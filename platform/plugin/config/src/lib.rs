@@ -8,7 +8,6 @@
 //! The terms of `tally-config` and `tally-model` apply.
 //!
 //! - A *shape* says which expressions a load sends: single operations, trees, chains, a mix of shapes, or a given list.
-//! - A *synthetic* function has only a service time. Any other function is a WebAssembly module.
 //!
 //! # Example
 //!
