@@ -1,8 +1,9 @@
 //! Accepts an expression and gives it an id; later hands out the answer.
 //!
-//! It keeps three promises. It answers *accepted* only when both the record `request/<id>` and the message on `inbound` are
-//! durable, so no accepted request is lost. It answers *refused* before either exists, so no refused request is executed. It
-//! answers *done* only with what is stored in `answer/<id>`, which is written once, so nobody sees two outcomes.
+//! It keeps three promises. It accepts a request only when both the record `request/<id>` and the message on `inbound`
+//! are durable, so no accepted request is lost. It refuses one before either exists, so no refused request is executed.
+//! It reports one as done only with what is stored in `answer/<id>`, which is written once, so nobody sees two
+//! outcomes.
 //!
 //! A platform may have any number of gateways. The count of requests without an outcome is exact for those that this process
 //! accepted. For those of earlier processes it begins with the depth of `inbound` at the start.

@@ -6,8 +6,13 @@
 //!
 //! - The *depth* of a layer is the number of its tasks that wait or are being computed.
 //! - To *raise* a fault is to send an event to the queue `faults`, the *fault bus*.
+//! - A probe is *overdue* after a quarter of its timeout, and *missed* if it is refused or times out.
+//! - A worker or leader is *unready* while it alone does not respond to probes.
+//! - A set is *founded* once all its members are up, and stays so unless it loses its quorum.
 //! - A *fenced* set gets no new tasks until it recovers. A *draining* set finishes its tasks and is then deleted.
 //! - A *class* is the tasks of one operator, or of one version of a function.
+//! - A request's *record* is the key `request/<id>` in the metadata store.
+//! - A *plain id* follows from an idempotency key alone, without the gateways' secret.
 //! - *Retention* is how long an answer stays readable. A *sweep* scans the stored answers for expired ones.
 //!
 //! # Example

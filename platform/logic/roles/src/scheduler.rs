@@ -19,7 +19,7 @@
 //! The inbound message is the durable state of a request. Its lease is extended while the request is worked on. If the
 //! scheduler dies, the message is received and computed again.
 //!
-//! To *fold* a result is to record it in its request, which may make further tasks ready or complete the answer.
+//! A verified result is folded into its request, which may make further tasks ready or complete the answer.
 //!
 //! "The report" means the original design, not the periodic load report.
 

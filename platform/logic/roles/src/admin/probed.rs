@@ -1,8 +1,7 @@
 //! The admin's health-check state for one worker or replica: when to probe it next, and which probes it has missed.
 //!
-//! A probe is *overdue* after a quarter of its timeout, which may be enough to divert tasks from the member. It is
-//! *missed* if it is refused or times out. After enough misses the admin raises a fault, so that the member is
-//! replaced.
+//! An overdue probe may be enough to divert tasks from the member. After enough missed probes the admin raises a fault,
+//! so that the member is replaced.
 
 use std::time::Duration;
 

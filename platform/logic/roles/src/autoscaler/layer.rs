@@ -1,7 +1,7 @@
 //! Autoscales one layer: polls its depth, asks the scaling policies, and stores the decision.
 //!
-//! Only the *active* policy is obeyed; the decisions of *shadow* policies are recorded for comparison. A policy *holds*
-//! its last decision while it has no usable measurement. The stages of each overload are recorded too, so that the
+//! Only one policy is obeyed; the decisions of shadows are recorded for comparison. A policy keeps its last decision
+//! while it has no usable measurement (see `HoldReason`). The stages of each overload are recorded too, so that the
 //! autoscaler's reaction time can be measured.
 
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Fills one position of a set: creates a pod, waits until it runs, and asks it for its public key with a `Describe`
 //! call.
 //!
-//! The fleet's code calls a position a *slot*, which is not a slot for tasks, and the store's keys call it a "place". A
-//! replacement takes the same position with the next incarnation.
+//! A position is a [`MemberSlot`] in the code, which has nothing to do with a slot for tasks, and a "place" in the
+//! store's keys. A replacement takes the same position with the next incarnation.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(super) struct Incarnations {
 }
 
 impl Incarnations {
-    /// Every slot with its incarnation.
+    /// Every position with its incarnation.
     pub(super) fn slots(&self, set: SetId, has_worker: bool) -> Vec<MemberSlot> {
         let worker = has_worker.then_some((NodeId::Worker(set), self.worker));
         let replicas = self.replicas.iter().zip(0..=u8::MAX);
@@ -40,7 +40,7 @@ impl Incarnations {
         for slot in slots {
             match slot.node {
                 NodeId::Replica(..) => incarnations.replicas.push(slot.incarnation),
-                // The control plane never has a slot.
+                // The control plane never has a position.
                 NodeId::Worker(_) | NodeId::Control => incarnations.worker = slot.incarnation,
             }
         }
@@ -112,7 +112,7 @@ impl MemberSlot {
         has_identified_itself
     }
 
-    /// Takes the next step towards a running member. Returns true if the pod died or did not start in time: the slot
+    /// Takes the next step towards a running member. Returns true if the pod died or did not start in time: the position
     /// then has a new incarnation, which must be stored before another pod is created.
     pub(super) fn fill(
         &mut self,

@@ -1,6 +1,6 @@
 //! The fleet's cache of the cluster's pods, with the create and delete calls that are in flight or wait for a retry.
 //!
-//! A pod is *owned* if it is a current member of a worker set. All other pods are deleted.
+//! Every pod that is not a current member of a worker set is deleted.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,7 @@ impl PodCache {
         start.then_some(PortCommand::CreatePod(spec))
     }
 
-    /// Deletes every pod that is not `owned`.
+    /// Deletes every pod that is not `owned`: not a current member of a set.
     pub(super) fn delete_unowned(
         &mut self,
         now: Instant,

@@ -1,12 +1,11 @@
 //! The life cycle of one worker set in the fleet controller.
 //!
-//! A set is *starting* until all members are up, and then *ready*. It is fenced while an essential member is missing or
-//! hangs.
+//! A set becomes ready when it is founded. It is fenced while an essential member is missing or hangs.
 //!
-//! Each member fills a slot (see `place.rs`). The epoch of the set's record grows whenever a member joins.
+//! Each member fills a position (see `place.rs`). The epoch of the set's record grows whenever a member joins.
 //!
-//! A set is *founded* when all its members are up. One of `pbft` that loses more than f replicas has lost what it agreed
-//! on. It keeps its survivors, and is founded again in a later epoch, in which all begin with an empty state.
+//! A set of `pbft` that loses more than f replicas has lost what it agreed on. It keeps its survivors, and is founded
+//! again in a later epoch, in which all begin with an empty state.
 
 use std::time::Duration;
 
@@ -148,7 +147,7 @@ impl Set {
         self.record.members().find(|member| member.node == node)
     }
 
-    /// Whether the current incarnation of a slot has joined the record.
+    /// Whether the current incarnation of a position has joined the record.
     fn is_up(&self, index: usize) -> bool {
         let slot = &self.slots[index];
         self.member(slot.node)
@@ -203,7 +202,7 @@ impl Set {
 
     /// Adopts the leader that the replicas elected.
     pub(super) fn set_leader(&mut self, led: Led) {
-        // One of the slots is the worker's.
+        // One of the positions is the worker's.
         let is_replica_index = usize::from(led.leader) < self.slots.len().saturating_sub(1);
         if is_replica_index && led.epoch == self.record.epoch && led.leader != self.record.leader {
             self.record.leader = led.leader;
@@ -247,12 +246,12 @@ impl Set {
         self.record.epoch = Epoch(self.record.epoch.0.saturating_add(1));
         let needs_election = set_config.redraws_leader
             && matches!(node, NodeId::Replica(_, index) if index == self.record.leader);
-        // Only a replaced leader causes an election; the first holder of the slot is not in the record yet.
+        // Only a replaced leader causes an election; the first holder of the position is not in the record yet.
         if needs_election && self.member(node).is_some() {
             let id = self.record.id;
             let epoch = self.record.epoch;
             let failed = self.record.leader;
-            // One of the slots is the worker's.
+            // One of the positions is the worker's.
             let replicas = (self.slots.len() - 1) as u8;
             self.record.leader = draw_leader(set_config.seed, id, epoch, replicas, Some(failed));
         }
@@ -366,8 +365,8 @@ impl Set {
         self.dirty = true;
     }
 
-    /// The slots that give the fallback its f+1 replicas after a lost quorum; empty if no slot has to wait for another. Pods
-    /// that start together slow each other down.
+    /// The positions that give the fallback its f+1 replicas after a lost quorum; empty if no position has to wait for
+    /// another. Pods that start together slow each other down.
     fn first_to_start(&self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) -> Vec<usize> {
         let Some(lost_at) = self.quorum_lost_at.filter(|_| set_config.falls_back) else {
             return Vec::new();

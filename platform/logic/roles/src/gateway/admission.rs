@@ -1,11 +1,11 @@
-//! Accepts a submission: stores its record, then its message, then answers 202.
+//! Accepts a submission: stores its record, then sends its message to the scheduler's queue `inbound`, then answers
+//! 202.
 //!
 //! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed although
 //! the client then gets 409. Messages are sent in batches: while enough sends are in flight, the next batch accumulates. Where one
 //! backend holds both store and queue, record and message are one write ([`Admission::enable_atomic_writes`]).
 //!
-//! The *record* is the key `request/<id>` in the metadata store, and the *message* goes to the scheduler's `inbound`
-//! queue. A retry with the same idempotency key has the same id, so it finds the record of the first attempt.
+//! A retry with the same idempotency key has the same id, so it finds the record of the first attempt.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -45,8 +45,8 @@ pub(crate) fn belongs_to(record: &Versioned, accepted: Instant) -> bool {
     }
 }
 
-/// The *plain id* of a submission with a key: BLAKE3 (key derivation mode) over that key. Anybody can compute it, so clients
-/// get it only as [concealed](super::IdSecret::conceal).
+/// The plain id of a submission with a key: BLAKE3 (key derivation mode) over that key. Anybody can compute it, so
+/// clients get it only as [concealed](super::IdSecret::conceal).
 ///
 /// The key of an HTTP request counts only for one function and one user. Users that differ only in other headers than
 /// the standard credentials get the same id, and [`is_same_client`] tells them apart.

@@ -1,7 +1,8 @@
 //! Learns of the answers that other gateways store, so that any gateway can serve any client.
 //!
-//! All gateways receive from `outbound`, so an answer seldom reaches the one whose client waits for it. Each therefore follows
-//! `answer/` in the store. After a *gap*, in which changes were missed, it *catches up*: it reads the answers that it awaits.
+//! All gateways receive from `outbound`, so an answer seldom reaches the one whose client waits for it. Each therefore
+//! follows `answer/` in the store. If its watch has missed changes, it reads the answers that it awaits (see
+//! [`CatchUp`]).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ pub(super) struct CatchUp {
     unread: BTreeSet<RequestId>,
     reads_in_flight: usize,
     paused_until: Instant,
-    /// Whether the watch has reported its start, which looks like a gap.
+    /// Whether the watch has reported its start, which looks as if it had missed changes.
     has_watch_started: bool,
 }
 

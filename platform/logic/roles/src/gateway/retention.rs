@@ -9,9 +9,9 @@
 //!
 //! Of several gateways, each schedules the answers that it stored, and sweeps for those of the others, which may have died.
 //!
-//! A removal has four steps: read the answer, read the request's record, delete the record, delete the answer. The
-//! *sample* is one page of the stored answers' timestamps, which shows whether the clock was set back (see
-//! [`Ledger::retention_start`]).
+//! A removal has four steps: read the answer, read the request's record, delete the record, delete the answer. It may
+//! have to wait for a sample of the stored answers' timestamps, one page of them, which shows whether the clock was set
+//! back (see [`Ledger::retention_start`]).
 
 use std::collections::VecDeque;
 

@@ -3,9 +3,7 @@
 //!
 //! The store lists keys by prefix, so answers are read in the order of their ids: a prefix with too many answers for one
 //! page is divided into its sixteen longer ones, and only the current prefix is kept. There is a second sweep after the
-//! start, and further ones only while answers come that are not remembered.
-//!
-//! An answer is *remembered*, or tracked, if its removal is scheduled in memory (see `retention.rs`).
+//! start, and further ones only while answers come whose removal is not scheduled (see `retention.rs`).
 
 use tally_model::{Instant, Versioned};
 
@@ -30,7 +28,7 @@ pub(super) struct Sweep {
     id_prefix: Option<String>,
     /// When this sweep began, or the last one.
     began_at: Instant,
-    /// The latest time at which an answer that is not remembered may expire.
+    /// The latest time at which an answer without a scheduled removal may expire.
     untracked_until: Option<Instant>,
     is_reading_page: bool,
 }
@@ -43,7 +41,7 @@ impl Sweep {
         self.due = Some(now + ledger.timing.retention / 2);
     }
 
-    /// Notes that an answer which expires at `until` is not remembered, so a sweep must find it.
+    /// Notes that an answer which expires at `until` has no scheduled removal, so a sweep must find it.
     pub(super) fn add_untracked(&mut self, until: Instant) {
         self.untracked_until = self.untracked_until.max(Some(until));
         if self.id_prefix.is_none() && self.due.is_none() {
@@ -96,7 +94,8 @@ impl Sweep {
         self.due = if self.id_prefix.is_some() {
             Some(now + PAUSE_BETWEEN_PAGES)
         } else {
-            // This sweep is over. Another is needed only if an untracked answer may have expired after this one began.
+            // This sweep is over. Another is needed only if an answer without a scheduled removal may have
+            // expired after this one began.
             let last_expiry = self.untracked_until.filter(|until| *until > self.began_at);
             let latest_next_sweep = self.began_at + ledger.timing.retention;
             last_expiry.map(|expiry| expiry.min(latest_next_sweep).max(now))

@@ -2,8 +2,8 @@
 //!
 //! The replica inside is the normal one. While no lie is active, its messages pass unchanged.
 //!
-//! For [`Lie::Twin`], a second state machine with the same identity, the *twin*, runs beside the replica and talks to
-//! some of its peers.
+//! For [`Lie::Twin`], a second state machine with the same identity runs beside the replica and talks to some of its
+//! peers.
 
 use std::collections::VecDeque;
 use std::time::Duration;

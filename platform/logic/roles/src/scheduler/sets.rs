@@ -1,8 +1,8 @@
 //! The scheduler's view of the worker sets: which can take tasks, which is least loaded, and the keys that verify their
 //! results.
 //!
-//! A set that let a task time out is *avoided* for a while, unless all others are too. A set whose worker is *blamed*
-//! for an invalid answer is *quarantined*, and that worker gets no tasks at all.
+//! A set that let a task time out gets no tasks for a while, unless the same holds for all others. A worker that is
+//! blamed for an invalid answer gets none at all (see `Set::is_quarantined`).
 
 mod fallback;
 

@@ -1,7 +1,7 @@
 //! The order in which the waiting tasks of a layer get a set: operations and functions take turns, so that a backlog of
 //! one does not delay another.
 //!
-//! Each class has a FIFO queue of its tasks. The classes are served round-robin, one task per *turn*.
+//! Each class has a FIFO queue of its tasks. The classes are served round-robin, one task at a time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

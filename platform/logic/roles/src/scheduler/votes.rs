@@ -2,8 +2,6 @@
 //! fallback of `pbft`.
 //!
 //! The quorum masks a replica that lies or stays silent. It is reported all the same, so that the set can mask the next one.
-//!
-//! A *round* collects the results of one set's replicas for one task. It is *decided* once a quorum of them match.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -40,6 +38,7 @@ pub(super) struct SetVotes {
     reported: BTreeMap<NodeId, (u32, Instant)>,
 }
 
+/// The results of one set's replicas for one task. It is decided once a quorum of them match.
 #[derive(Debug)]
 struct Round {
     job: Job,

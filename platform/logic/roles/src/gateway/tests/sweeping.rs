@@ -1,4 +1,4 @@
-//! Answers that are not remembered for removal are removed too.
+//! Answers whose removal is not scheduled are removed too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -67,7 +67,7 @@ fn short_lived_processes_remove_expired_answers() {
     assert!(world.store.is_empty());
 }
 
-/// If there are more answers than can be remembered, a sweep finds the oldest as soon as they expire.
+/// If there are more answers than the schedule of removals holds, a sweep finds the oldest as soon as they expire.
 #[test]
 fn a_sweep_removes_untracked_answers() {
     let mut world = World::with(Limits::default(), timing(), 0);

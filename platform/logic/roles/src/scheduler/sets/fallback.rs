@@ -4,7 +4,7 @@
 //! may be faulty besides f replicas, and they would then be f+1 liars.
 //!
 //! Slowness alone is no reason to fall back. Each unordered task costs a signature of every replica, which would add to an
-//! overload. A worker or leader that hangs is found by the admin's probes, which mark it as *unready* if all others respond.
+//! overload. A worker or leader that hangs is found by the admin's probes, which mark it as unready.
 //!
 //! A set that can order is preferred while it has room. A killed leader is left to the view change, which is quicker
 //! than computing its tasks again. A replica whose replacement was requested has no vote.
