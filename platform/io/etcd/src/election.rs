@@ -1,7 +1,7 @@
 //! Lets one of several processes be active: the one that created a key under its lease.
 //!
-//! A paused holder may wake after another has taken its place. So the key's revision is the holder's *term*, and each of
-//! its writes is a transaction that compares the term.
+//! A paused holder may wake after another has taken its place. So each of its writes is a transaction that compares its
+//! term with the key's revision.
 
 use std::sync::Arc;
 use std::time::Duration;

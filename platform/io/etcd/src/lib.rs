@@ -5,11 +5,12 @@
 //!
 //! # Terms
 //!
-//! The terms of `tally-ports` apply, but three words have etcd's meaning here.
+//! The terms of `tally-ports` apply, but revision, lease and member have etcd's meaning here.
 //!
 //! - A *revision* is etcd's counter of changes. A key's modification revision is that of its last write.
 //! - A *lease* keeps keys alive for as long as it is renewed.
 //! - A *member* is one server of etcd.
+//! - The *term* of an elected process is the revision of the key that it holds. It grows with each new holder.
 //!
 //! # Example
 //!

@@ -10,8 +10,9 @@
 //!
 //! - On a highly available platform, only one pod of the scheduler, fleet, admin or autoscaler is *active*: it holds
 //!   the role's lease in etcd. The others are *standbys*.
-//! - A *term* is a number that grows with each new active pod of a role. By it, etcd and the members refuse a
-//!   predecessor that wakes late.
+//!
+//! Each new active pod of a role has a greater term, as `tally-etcd` defines it. By that, etcd and the members refuse a
+//! predecessor that wakes late.
 //!
 //! # Example
 //!
