@@ -1,9 +1,10 @@
 //! Keeps compiled code on disk, so that an interpreter is compiled once for a machine and not for each member.
 //!
-//! wasmtime's cache writes an *entry* for everything that is compiled, as a Zstandard frame without a checksum. So damaged code
-//! would run, and a handler's memory would stay on disk with whatever it derived from its variables. After each compilation,
-//! the new entries are therefore *settled*: those of memories are removed, and the others get a checksum. wasmtime compiles again
-//! if it cannot decompress an entry. Any process may settle any entry, so one that is killed leaves nothing for long.
+//! wasmtime's cache writes everything that is compiled to a file, as a Zstandard frame without a checksum. So damaged
+//! code would run, and a handler's memory would stay on disk with whatever it derived from its variables. After each
+//! compilation, [`CodeCache::settle`] therefore removes the new entries of memories, and gives the others a checksum.
+//! wasmtime compiles again if it cannot decompress an entry. Any process may do this for any entry, so one that is
+//! killed leaves nothing for long.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read as _, Write as _};
@@ -67,7 +68,8 @@ impl CodeCache {
         tempfile::tempfile_in(&self.directory).is_ok()
     }
 
-    /// Settles all new entries. Another process may be doing the same, so a file that has gone is no error.
+    /// Removes the new entries of memories, and gives the other new ones a checksum. Another process may be doing the
+    /// same, so a file that has gone is no error.
     pub(crate) fn settle(&self) {
         let children = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
         let versions = children(self.inner.directory().join("modules"));
