@@ -2,7 +2,7 @@
 //! topics are usually gone, so their text is kept.
 //!
 //! A topic appears in up to three places: a table row and a picture (`![Title](...)`) in the report's opening, and its own
-//! `## Title` section. Older reports have a sentence (`Title: ...`) in place of the picture. Either is its *finding*.
+//! `## Title` section. Older reports have a sentence (`Title: ...`) in place of the picture.
 //!
 //! Released reports store these only as Markdown, and only this file takes it apart. It matches Markdown syntax, and titles and
 //! labels that it shares with the writer.
@@ -41,8 +41,8 @@ fn is_finding_of(paragraph: &str, title: &str) -> bool {
         .any(|start| paragraph.starts_with(start))
 }
 
-/// `new`, with the sections, findings and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
-/// its build. Simulated and measured reports, whose titles differ, are never mixed.
+/// `new`, with the sections, pictures or sentences, and summary rows of the topics that only `earlier` has. Each of those
+/// keeps the line that names its build. Simulated and measured reports, whose titles differ, are never mixed.
 pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
     // An editor may have added a byte order mark or Windows line endings.
     let earlier = earlier.trim_start_matches('\u{feff}').replace("\r\n", "\n");
@@ -68,7 +68,7 @@ pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
         sections.push(text.to_owned());
     }
     // `append` empties its argument, so all merged rows take the place of the first row. The same goes for the
-    // findings.
+    // pictures and sentences.
     let mut lines = Vec::new();
     for line in opening(new).trim_end().lines() {
         if TOPICS.iter().any(|topic| is_row_of(line, topic.title)) {
