@@ -5,8 +5,8 @@
 //!
 //! # Definitions
 //!
-//! A request whose 202 was lost is *unknown* (Jepsen's info) and nothing is owed for it, unless a retry under its
-//! idempotency key showed that it was accepted.
+//! If a request's 202 was lost, its outcome is unknown (Jepsen's info) and nothing is owed for it, unless a retry under
+//! its idempotency key showed that it was accepted.
 //!
 //! | finding | definition | safety |
 //! |---|---|---|

@@ -29,8 +29,10 @@
 //!   functions, from a table that was computed before the load.
 //! - The *audit* checks that an answer's certificates are valid, that its tasks belong to the expression, and that
 //!   together they give the answer.
-//! - A *scale-up* is one busy period of a layer in which the policy asked for more sets. Its *onset* is the task that
-//!   made the empty layer busy. An *overload* is a busy period in which the depth rose above the threshold.
+//! - An *episode* is one busy period of a layer: from its *onset*, the task that made the empty layer busy, until the
+//!   layer is empty again.
+//! - A *scale-up* is an episode in which the policy asked for more sets, and an *overload* one in which the depth rose
+//!   above the threshold.
 //!
 //! # Example
 //!

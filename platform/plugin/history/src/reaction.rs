@@ -1,11 +1,8 @@
 //! The reaction of scaling in nine stages, from the first task of a surge to the end of its backlog, computed from the
 //! platform's observations alone.
 //!
-//! An *episode* begins when an empty layer becomes busy, and ends when it is empty again. It is listed if it is a
-//! scale-up or an overload. A set belongs to it if the first call for the set was accepted after the episode's first
-//! decision; of several, the one that answered first gives the times of the stages.
-//!
-//! A *call* here is the request to create a member of a set.
+//! Each scale-up and each overload is listed. A set belongs to one if the first call to create a member of it was
+//! accepted after that episode's first decision; of several, the set that answered first gives the times of the stages.
 
 use std::collections::BTreeMap;
 
