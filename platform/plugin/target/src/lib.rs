@@ -13,6 +13,7 @@
 //!   is the result, which arrives under that id on the gateway's event stream.
 //! - The *recorder* matches requests with their answers, and writes them to the record.
 //! - A trial is *attached* if it uses the platform that `tally up` started, instead of starting one.
+//! - A platform on a cluster is *disposable* if Tally installed it for trials, and nothing else has used it.
 //!
 //! # Example
 //!

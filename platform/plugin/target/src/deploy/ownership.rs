@@ -1,9 +1,8 @@
 //! Tells whether the data of an installed platform is the user's.
 //!
-//! A *disposable* platform is one that Tally installed for trials, and that nothing else has used. Any other may hold
-//! the user's functions and answers. Those are stored under the platform's *name*, and a gateway that starts with
-//! another name deletes them. So a trial, which takes a new name, runs only on a disposable platform, and `tally up`
-//! continues with the name that it finds.
+//! A platform that is not disposable may hold the user's functions and answers. Those are stored under the platform's
+//! name, and a gateway that starts with another name deletes them. So a trial, which takes a new name, runs only on a
+//! disposable platform, and `tally up` continues with the name that it finds.
 
 use tally_local::MadeWith;
 use tally_model::PlatformConfig;
