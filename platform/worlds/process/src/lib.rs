@@ -10,6 +10,8 @@
 //! The terms of `tally-model`, `tally-roles`, `tally-ports` and `tally-wasm` apply.
 //!
 //! - A *call* is an invocation of a user's WebAssembly function.
+//! - A module is *preloaded* if members compile it before its calls come. It is *staged* while it waits in the store
+//!   for that, before it becomes its function's current version.
 //! - A *hint* is what the scheduler tells another role, such as that a stream broke. If one is lost, the role finds out
 //!   by itself, later.
 //! - A *lie* is one kind of Byzantine misbehaviour, such as a wrong result or a forged signature.

@@ -1,7 +1,7 @@
 //! Runs a member as a process: drives its state machine, connects that to the gRPC streams of its peers, and serves
 //! health checks.
 //!
-//! Experiments can make a member misbehave: a *corrupt* one computes wrong results, and a replica can lie.
+//! Experiments can make a member compute wrong results, and a replica lie.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Has members compile a module before its calls come.
 //!
 //! Pods share no disk, and take no machine code from the network. So each compiles a user's module for itself, at about a second a
-//! megabyte. A module for which that takes long is *preloaded*:
+//! megabyte. A module for which that takes long is preloaded:
 //!
-//! - The gateway *stages* it in the store, and makes it current only when the members have it.
+//! - The gateway stages it, and makes it current only when the members have it.
 //! - The scheduler has every member compile it, and keeps its calls from a set that has not finished.
 //! - The autoscaler keeps one set, which would otherwise go after some idle seconds, and its code with it.
 //!
