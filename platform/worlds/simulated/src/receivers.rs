@@ -1,5 +1,5 @@
-//! Long polling of the simulated queues. A role that finds its queue empty becomes a *waiter* until a message is
-//! visible or its poll times out.
+//! Long polling of the simulated queues. A role that finds its queue empty waits until a message is visible or its poll
+//! times out.
 
 use std::time::Duration;
 
@@ -90,7 +90,7 @@ impl World {
         self.schedule_queue_wake(queue);
     }
 
-    /// If the queue has waiters, schedules a wake-up for the next end of a long poll or of a message's lease.
+    /// If roles wait at the queue, schedules a wake-up for the next end of a long poll or of a message's lease.
     pub(crate) fn schedule_queue_wake(&mut self, queue: QueueName) {
         // A paused process is served when it resumes. Until then, its expired long poll would be due again and again.
         if self.control.paused {

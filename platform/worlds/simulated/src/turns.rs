@@ -1,8 +1,7 @@
 //! Passes events and deadlines to the state machines, and schedules their commands.
 //!
-//! A *turn* is one step of a state machine: a role of the control plane, or a pod. To *arm* a machine is to schedule
-//! a wake-up for its deadline. Wake-ups are never cancelled. Instead, each machine keeps the time of its current wake-up,
-//! and any other is ignored as stale.
+//! The machines are the roles of the control plane and the pods. Each gets a wake-up for its deadline. Wake-ups are
+//! never cancelled. Instead, each machine keeps the time of its current wake-up, and any other is ignored as stale.
 
 use tally_model::{NodeId, Observation, Step};
 use tally_substrate::PodIndex;
@@ -64,7 +63,8 @@ impl World {
         }
     }
 
-    /// Wakes a role if its deadline has not moved. Until then it counts as armed, so that it is woken once.
+    /// Wakes a role if its deadline has not moved. Until then its wake-up counts as scheduled, so that it is
+    /// woken once.
     pub(crate) fn wake_role(&mut self, role: Role) {
         let now = self.now;
         self.control.wake_times[role as usize] = None;
@@ -101,7 +101,7 @@ impl World {
     /// Counts and traces a wake-up that takes place.
     pub(crate) fn record_wake(&mut self, target: WakeTarget) {
         self.work.events += 1;
-        // A pod's turn is counted in `step_machine`.
+        // For a pod, `turns` is counted in `step_machine`.
         if matches!(target, WakeTarget::Role(_)) {
             self.work.turns += 1;
         }
@@ -228,7 +228,7 @@ impl World {
         self.arm_pod(pod);
     }
 
-    /// Steps a Byzantine pod. It may have a *twin*: a second state machine with the same identity.
+    /// Steps a Byzantine pod. It may run as twins.
     pub(crate) fn step_byzantine_pod(&mut self, pod: PodIndex, mut event: PodEvent) {
         let (original_receives, twin_receives) = match &event {
             PodEvent::Packet(from, _) => self.twin_recipients(pod, *from),

@@ -1,9 +1,9 @@
 //! Exhaustive tests of PBFT by the Twins method (Bano et al., OPODIS 2021). Of four replicas, replica 0 runs as twins.
 //!
-//! A *scenario* is a sequence of rounds. In each round, the five machines are partitioned into at most two groups (16
-//! ways), a request is submitted, and 0 to 3 timeouts pass. The timeouts stand in for the paper's choice of a leader,
-//! since each may cause a view change. That makes 64 distinct rounds, and 4,096 scenarios of two rounds. At the end
-//! the partition heals, and every request must get a certified outcome.
+//! Each scenario runs some rounds. In each round, the five machines are partitioned into at most two groups (16 ways),
+//! a request is submitted, and 0 to 3 timeouts pass. The timeouts stand in for the paper's choice of a leader, since
+//! each may cause a view change. That makes 64 distinct rounds, and 4,096 scenarios of two rounds. At the end the
+//! partition heals, and every request must get a certified outcome.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
