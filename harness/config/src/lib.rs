@@ -14,6 +14,8 @@
 //!   its place.
 //! - The *format* lists what a build of Tally understands: its kinds of fault, its protocols and its plug-in.
 //! - A *family* is one Rust type that implements one or more kinds of fault, with one parser and one set of keys.
+//! - A *scenario* says what the users of a load do, in *steps* of one request each. Its *setup* and *teardown* come before
+//!   and after the load; each user runs its *login* and then repeats its *iteration*.
 //! - An *override* is a key and a value, as given to `--set`, that changes the file before it is validated.
 //! - An *expectation* is a condition on the metrics of a trial, such as `p99(latency) < 300ms`.
 //!

@@ -1,5 +1,4 @@
-//! Counts how many connections and how many distinct rows of its data table each load used. The record calls these the
-//! load's *carriers*.
+//! Counts how many connections and how many distinct rows of its data table each load used.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,4 +1,4 @@
-//! Runs the [overtime](crate::overtime). An outage that is no longer open is *decided*, and its load stops.
+//! Runs the [overtime](crate::overtime). A load stops once its outage is no longer open.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::lane::Requests;
 use crate::overtime::{Overtime, Unused, overdue_from};
 use crate::sender::Sender;
 
-/// The minimum time between two checks for decided outages, in nanoseconds.
+/// The minimum time between two checks of which outages are still open, in nanoseconds.
 const REVIEW_INTERVAL: u64 = 100_000_000;
 
 /// Continues each load whose outage is still open, until none is or the time is up. `open_loads` returns the indices of
@@ -42,7 +42,7 @@ pub(crate) fn run(
         }
 
         let next_review = AtomicU64::new(round_start + REVIEW_INTERVAL);
-        // The sender polls this as its cancellation check, which is the occasion to stop the decided loads.
+        // The sender polls this as its cancellation check, which is the occasion to stop loads without an open outage.
         let review = || {
             if cx.now() >= next_review.load(Ordering::Relaxed) {
                 let open = open_loads_now();
@@ -63,7 +63,7 @@ pub(crate) fn run(
         let started_requests = AtomicU64::new(0);
         sender.send_runs(runs.collect(), &reviewing_cx, &started_requests)?;
 
-        // If no load was stopped as decided, all have used up their time or their data rows, and another round cannot
+        // If no load was stopped that way, all have used up their time or their data rows, and another round cannot
         // help.
         if !loads.iter().any(Overtime::is_decided) {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Divides the loads of a trial among lanes, and numbers their requests.
 //!
-//! Open-loop loads whose requests can be prepared ahead are sent together by the *shared* lane. Every other load has a
-//! *dedicated* one. Either may be divided further among threads and agents.
+//! Open-loop loads whose requests can be prepared ahead share one lane. Every other load has a lane of its own. Either
+//! may be divided further among threads and agents.
 
 use std::sync::Arc;
 

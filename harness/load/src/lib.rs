@@ -5,23 +5,36 @@
 //! # Terms
 //!
 //! The terms of `tally-core`, `tally-trial` (*lane*), `tally-clients` (*driver*, *origin*), `tally-agents`,
-//! `tally-cluster` (*role*), `tally-consistency` (*model*) and `tally-history` (*contract*) apply.
+//! `tally-cluster` (*role*), `tally-consistency` (*model*), `tally-history` (*contract*), `tally-request` (*mark*) and
+//! `tally-config` (*scenario*) apply.
+//!
+//! ## The load
 //!
 //! - A load is *bound* once the names in its templates and checks are resolved, before the trial.
-//! - An *iteration* is one pass of a virtual user through the load's requests. A *turn* is one of those requests.
-//! - An *item* is what one iteration stores in the service, such as an order. Each request that may change it adds a
-//!   *version*.
-//! - A *read-back* reads an acknowledged write again, to see whether the service has kept it. Its *check* is a request
-//!   and a condition, and *holds* when the reply passes it.
-//! - Each version makes a *claim*: the check, with the variables as they were then.
-//! - A *mark* is a value that only one write of one trial sent.
-//! - The *rehearsal* tries each check on real items before the load, to learn what each request does to them.
-//! - A *pass* of the read-back runs one check on a set of writes, in *rounds* that read each open write once. A write
-//!   is *settled* when it needs no further read.
-//! - A *hit* is a read that finds the write as expected, and a *miss* one that does not. A miss is *provisional* while
-//!   the write still has time to appear, or while the miss proves nothing.
+//! - An *iteration* is one run of a virtual user through the load's requests. A *turn* is one of those requests.
+//! - A *strand* numbers the requests that a user has in flight at once. It is always 0 without parallel steps.
 //! - The *overtime* continues a load past its planned end while its outage is *open*: the service has neither visibly
 //!   recovered from a fault nor certainly missed its recovery deadline.
+//!
+//! ## What is written
+//!
+//! - An *item* is what one iteration stores in the service, such as an order. Each request that may change it adds a
+//!   *version*.
+//! - Each version makes a *claim*: the check of the read-back, with the variables as they were then.
+//! - Versions that the check reads with the same request have the same *place*.
+//! - The *form* of a reply is its status and its fields, each with its value.
+//!
+//! ## The read-back
+//!
+//! - A *read-back* reads an acknowledged write again, to see whether the service has kept it. Its *check* is a request
+//!   and a condition, and *holds* when the reply passes it.
+//! - The *rehearsal* tries each check on real items before the load, to learn what each request does to them.
+//! - A *pass* of the read-back runs one check on a set of writes, in *rounds* that read each open write once. A write
+//!   is *settled* when it needs no further read. An *early* pass follows a fault while the load still runs.
+//! - A reply is *conclusive* if it shows whether the write is there. A *listing* is a reply with many items.
+//! - A *hit* is a read that finds the write as expected, and a *miss* one that does not. A miss is *provisional* while
+//!   the write still has time to appear, or while the miss proves nothing.
+//! - A *streak* is a run of reads that all succeed, long enough to show that misses or failed reads have ended.
 //!
 //! # Example
 //!

@@ -1,8 +1,6 @@
 //! Reads acknowledged writes back: the newest after each fault, and all of them after the load. A write that is missing is read
 //! again until its [`Deadline`]. All IO, and the clock, are behind [`Transport`].
 //!
-//! An *early* pass follows a fault while the load still runs.
-//!
 //! [`claims`] evaluates the claims of the writes. The [`rehearsal`] sees what each step does to the claims,
 //! [`evidence`] compares a reply with that, and [`confirm`] makes sure that the read still works before a miss counts.
 //! The negative [`control`] tries the check on an item that was never written, [`steady`] makes sure that a late

@@ -1,7 +1,4 @@
 //! Takes the users of a load through its scenario: the login, then the steps of each iteration.
-//!
-//! An iteration is *stuck* if Tally cannot go on with it, for example because a step needs a variable that has no
-//! value.
 
 mod cursor;
 mod groups;
@@ -187,7 +184,8 @@ impl Behavior for ScenarioUsers<'_> {
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
         user.note_websocket(steps, step, exchange, &mut done);
         let early_expiry = user.note_early_expiry(steps, (step, sent.last_byte_ns), &done);
-        // An iteration that was stuck from its start has one unsent request, which only records the reason.
+        // An iteration that could not begin, for example because a step needs a variable without a value, has one unsent
+        // request, which only records the reason.
         let next = if let Some(why) = &user.iteration.stuck_reason {
             done.reason = Some(why.clone());
             Next::End(Some(PAUSE_AFTER_STUCK))

@@ -1,7 +1,8 @@
 //! The cookies that one user sends to one server (RFC 6265). Only name, value, path and expiry are stored.
 //!
-//! A cookie is *borrowed* if another server has set it, on the same host or for a common domain. Unlike in a browser, it never
-//! replaces one of the server's own: two applications that share `localhost` only for a test often both have a `session`.
+//! The jar also takes a cookie that another server has set, on the same host or for a common domain
+//! ([`CookieJar::store_borrowed`]). Unlike in a browser, that never replaces one of the server's own: two applications
+//! that share `localhost` only for a test often both have a `session`.
 
 use std::time::{Duration, SystemTime};
 

@@ -168,7 +168,7 @@ impl Generator {
         matches!(self, Self::Time(..))
     }
 
-    /// Whether its values are *marks*: so unlikely to repeat that each identifies the write that sent it.
+    /// Whether its values are varied enough to serve as marks.
     pub fn is_mark(&self) -> bool {
         match self {
             Self::Uuid => true,

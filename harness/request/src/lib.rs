@@ -15,6 +15,7 @@
 //! - To *bind* a template or a check is to resolve its names, once, in what a trial knows before its first request
 //!   ([`Scope`]).
 //! - A *slot* is a bound placeholder whose value differs from one request to the next ([`Values`]).
+//! - A *mark* is a value so unlikely to repeat that it identifies the write that sent it.
 //! - In an import, a token or an id is *issued* if the server sent it in an earlier response of the recording.
 //!
 //! # Example

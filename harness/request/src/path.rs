@@ -1,5 +1,5 @@
 //! Evaluates a JSONPath (RFC 9535) on a response. The library `serde_json_path` decides which paths are valid, and `select` follows
-//! them in the index of the body. A *plain* path has only keys and indices, like `$.items[0].key`.
+//! them in the index of the body.
 
 mod i_regexp;
 mod matching;
@@ -90,7 +90,7 @@ pub struct Path {
     absolute_queries: usize,
 }
 
-/// A step of a plain path.
+/// A step of a plain path, which has only keys and indices, like `$.items[0].key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Key(String),

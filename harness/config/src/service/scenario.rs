@@ -1,7 +1,6 @@
 //! A scenario: the steps that each user of a load takes.
 //!
-//! A step is one request. The *setup* and *teardown* come before and after the load; each user runs the *login* and then
-//! repeats the *iteration*. These types are serialised for agents, so their field names are part of that format.
+//! These types are serialised for agents, so their field names are part of that format.
 //!
 //! A step with an [`Effect`] writes or deletes an item. A read-back later fetches that item.
 

@@ -1,10 +1,11 @@
 //! `tally serve driver`: connects the load engine to a driver.
 //!
 //! The engine sends one operation per line over TCP. This host gives it an id, writes it to the driver's standard
-//! input, and returns the completion that the driver prints. Until then the operation is *open*.
+//! input, and returns the completion that the driver prints.
 //!
-//! If the driver exits, the outcome of its open operations is unknown, the exit is logged, and the next operation
-//! restarts it. If it breaks the protocol, it is stopped for good, because none of its completions can be trusted.
+//! If the driver exits, the outcome of the operations that it has not completed is unknown, the exit is logged, and the
+//! next operation restarts it. If it breaks the protocol, it is stopped for good, because none of its completions can be
+//! trusted.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
@@ -91,7 +92,7 @@ impl Caller {
     }
 }
 
-/// The open operations of one process, by id; none once it has exited.
+/// The operations that one process has yet to complete, by id; none once it has exited.
 type OpenOperations = Mutex<Option<BTreeMap<u64, Caller>>>;
 
 /// One start of the driver.
@@ -168,7 +169,7 @@ impl Host {
             self.submit(&mut process, caller, members);
             let has_more_requests = requests.buffer().contains(&b'\n');
             if !has_more_requests && let Some(process) = &mut *process {
-                // If the driver has exited, the reader of its output completes the open operations.
+                // If the driver has exited, the reader of its output completes those that remain.
                 let _ = process.input.flush();
             }
             line.clear();
@@ -239,7 +240,7 @@ impl Host {
         Ok(process)
     }
 
-    /// Passes on the completions of a process, and when it ends, completes what it has left open.
+    /// Passes on the completions of a process, and when it ends, completes the operations that remain.
     fn watch(&self, mut child: Child, output: ChildStdout, open: &OpenOperations) {
         let mut output = BufReader::new(output);
         let driver = Pid::from_child(&child);

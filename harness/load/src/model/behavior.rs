@@ -1,7 +1,7 @@
 //! Lets virtual users send what the generator of a model chooses.
 //!
-//! A *race* is two operations that are due at the same moment: a user waits for the next arrival, which sends the
-//! *rival*.
+//! To make two operations race, a user holds its own back until the next arrival sends the other, so that both are due at
+//! the same moment.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

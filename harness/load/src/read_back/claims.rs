@@ -1,7 +1,6 @@
 //! The claims of one iteration, and what a reply shows of each.
 //!
-//! Versions that the check reads with the same request have the same *place*. An item has one place, unless it is
-//! renamed. Places and items are named by the index of their first version.
+//! An item has one place, unless it is renamed. Places and items are named by the index of their first version.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Makes sure that a miss is a loss before it counts as one.
 //!
-//! A miss is *unproven* if the check itself may be the cause: it was never seen to pass after such steps, it reads only a
-//! page, or it has stopped working. So is that of a write which may have been refused, or taken for one of an earlier run. Such writes are read again after all others.
-//! If those leave the question open, Tally first rehearses once more. A miss that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
+//! A miss proves nothing if the check itself may be the cause: it was never seen to pass after such steps, it reads only a
+//! page, or it has stopped working. Nor does that of a write which may have been refused, or taken for one of an earlier run.
+//! Such writes are read again after all others. If those leave the question open, Tally first rehearses once more. A miss
+//! that is still unproven then becomes a [`Doubt`]: a reason why Tally cannot tell.
 //!
 //! The second rehearsal is needed if the read-back found nothing at all, no longer finds what it had found, found a
 //! deleted item or another item under an assigned id, or missed an item in a listing at its greatest length. The miss

@@ -1,7 +1,7 @@
 //! Until when a missing write is read again.
 //!
-//! A stated `within` is obeyed. Without one, the final read-back waits for a *backlog*: the deadline moves on whenever the
-//! set of missing writes changes, because a service that still applies its writes has not been seen to lose them.
+//! A stated `within` is obeyed. Without one, the final read-back moves the deadline on whenever the set of missing writes
+//! changes, because a service that is still working through a backlog of writes has not been seen to lose them.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Counts the reads that *fail*: their replies show nothing about the write, being errors, unreadable, or absent.
+//! Counts the reads that show nothing about their write, because the reply is an error, is unreadable, or never came.
 
 use tally_clients::Exchange;
 use tally_history::{Found, Status};

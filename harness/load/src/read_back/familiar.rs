@@ -1,7 +1,7 @@
 //! Tells a reply that lacks an item from one that reports an error in a 200, such as `{"error": "too many queries"}`.
 //!
 //! The rehearsal notes the fields of each reply, also for an item that was never written. A later reply that lacks what the
-//! check reads shows an absence only if it is *familiar*: it has no other field, and no other text where those for missing items had one.
+//! check reads shows an absence only if it has no other field, and no other text where those for missing items had one.
 //! A listing that gains a field may also have become a page.
 
 use tally_clients::Exchange;
@@ -62,7 +62,7 @@ pub(super) fn note(table: &mut Table, check: &ReadBackCheck, reply: &Exchange, i
     }
 }
 
-/// The first field of `reply` that is not familiar, with its value.
+/// The first field of `reply` that makes it unlike the replies of the rehearsal, with its value.
 pub(super) fn strange_field(check: &ReadBackCheck, reply: &Exchange) -> Option<String> {
     let fields = fields(check, reply)?;
     // `false` sorts first, so the minimum is `true` only if there are fields and all are present.

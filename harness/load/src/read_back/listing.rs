@@ -1,4 +1,4 @@
-//! Recognises and measures *listings*: replies to a read-back that contain many items, as for `GET /orders`.
+//! Recognises and measures listings.
 //!
 //! An item that is missing from a listing may only be on the next page. The number of entries shows whether the page
 //! may be full.

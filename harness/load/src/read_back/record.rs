@@ -1,7 +1,6 @@
 //! Writes the result of a read-back to the trial's history, with the evidence and the faults that may be to blame.
 //!
-//! A write may be read many times, so only results that say something new are recorded. A check is *shared* if several
-//! writes go to the item that it reads.
+//! A write may be read many times, so only results that say something new are recorded.
 
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript, TrialTime};
@@ -54,7 +53,7 @@ impl Reader<'_> {
         let may_appear = sent < Some(visible_by) || pass.deadline.may_be_queued(pending.last_miss);
         let provisional = proof == Proof::Lacking || (found.is_miss() && may_appear);
         let adds_to_history = match found {
-            // A shared item may be overwritten before the final read.
+            // An item that several writes go to may be overwritten before the final read.
             Found::Kept => !pass.is_early || write.first_missed_at.is_some() || (is_shared && !overwritten),
             Found::Unknown if pass.is_early => false,
             // A result that repeats the recorded one is left out.

@@ -1,8 +1,7 @@
 //! Sends the reads of one pass.
 //!
-//! A write is normally settled because it was found or is still missing at the deadline. A response is *conclusive* if
-//! it shows whether the write is there. Reading gives up when no response has been conclusive for the timeout of the
-//! pass.
+//! A write is normally settled because it was found or is still missing at the deadline. Reading gives up when no
+//! response has been conclusive for the timeout of the pass.
 
 use std::cell::{Cell, RefCell};
 

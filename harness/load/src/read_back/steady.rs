@@ -1,8 +1,8 @@
 //! Tells writes that appeared late from reads that sometimes miss.
 //!
 //! A write that is read again and again is found sooner or later, even if a replica never gets it, or a cache returns another
-//! item now and then. Lateness ends, and those do not. So the late writes count as found only after a *streak*: so many reads
-//! without a miss that the share of misses which the pass has met would have shown ten times.
+//! item now and then. Lateness ends, and those do not. So the late writes count as found only after a streak without a miss,
+//! so long that the share of misses which the pass has met would have shown ten times.
 
 use std::cell::{Cell, RefCell};
 

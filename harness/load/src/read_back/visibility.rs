@@ -3,7 +3,7 @@
 //! The reads have a budget, and so must not multiply the load. Writes are picked on a schedule that no result changes, or slow
 //! periods would get fewer samples. When the budget is short, the reads of a write are further apart, and its bounds wider.
 //!
-//! Times are nanoseconds since the start of the trial. A write's *age* is the time since its acknowledgement.
+//! Times are nanoseconds since the start of the trial, and the ages of writes count from their acknowledgement.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

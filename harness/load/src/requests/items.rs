@@ -168,10 +168,10 @@ pub(crate) struct Reader {
     pub(crate) needs_login: bool,
     /// One of its reads found an item, so its credentials work.
     pub(crate) has_seen_item: bool,
-    /// A read of this round does not count yet, because the session may have expired. The *review* after the round
-    /// makes the user log in again, unless another read has shown that the credentials work.
+    /// A read of this round does not count yet, because the session may have expired. After the round, the user
+    /// logs in again, unless another read has shown that the credentials work.
     pub(crate) needs_review: bool,
-    /// Such a review has taken place.
+    /// The end of a round has dealt with [`Self::needs_review`].
     pub(crate) is_reviewed: bool,
     /// The read-back has paused since the user's last login, so the session may have expired in the meantime.
     pub(crate) has_paused_since_login: bool,

@@ -3,7 +3,7 @@
 //! For example, `GET /orders/{{ id }}` reads back the item that `PUT /orders/{{ id }}` wrote. The placeholders that
 //! the check uses decide what its result can prove, so they are classified here, once for each load.
 //!
-//! A `Name` is a placeholder. Two of them are *unique*, which means that they tell the writes of a trial apart:
+//! A `Name` is a placeholder. Only two of them have a unique value for each write of a trial:
 //!
 //! - `id` (`Name::Id`), which Tally generates from the run, the trial and the request's number;
 //! - `n` (`Name::Number`), the request's number, which starts at 0 in every trial.

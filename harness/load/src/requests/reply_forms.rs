@@ -3,8 +3,8 @@
 //! Some services refuse a write in a reply that looks like a success, as `200 {"ok": false}`, `{"code": 17}` or an `UPDATE` of no
 //! rows does. So where replies differ in form, a form counts as an acknowledgement only once a write that got it has been found.
 //!
-//! The *form* of a reply is its status, its fields and the parts of the URL to which it redirects, each with its value. A field that has had many values, such as an id,
-//! says nothing about success, and counts as the same in all replies.
+//! The parts of the URL to which a reply redirects count as fields. A field that has had many values, such as an id, says
+//! nothing about success, and counts as the same in all replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};

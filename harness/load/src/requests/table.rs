@@ -1,4 +1,4 @@
-//! The *table* of a read-back check: what each step of a load was seen to do to the claims of its iteration.
+//! The [`Table`] of a read-back check records what each step of a load was seen to do to the claims of its iteration.
 //!
 //! A reply makes some [`Fact`]s about a claim true. The rehearsal notes which of them each step flips, and the
 //! read-back demands that they stay so until a later step flips them back. Updates, deletes, renames, drafts and second

@@ -1,8 +1,7 @@
 //! Interprets the control flow of a scenario.
 //!
-//! A scenario is compiled to a *program* of instructions: requests, pauses, assignments, branches and loops. A
-//! [`Cursor`] is one user's position in that program, and executes it up to the next request. A *pass* is one run
-//! through the body of a loop.
+//! A scenario is compiled to instructions: requests, pauses, assignments, branches and loops. A [`Cursor`] is one user's
+//! position among them, and executes them up to the next request.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};

@@ -1,7 +1,6 @@
 //! Measures `group_duration`: how long a user takes for a named group of steps.
 //!
-//! A *pass* is one run through a group. It lasts from when its first request was due until its last response has
-//! arrived.
+//! Each time through a group lasts from when its first request was due until its last response has arrived.
 
 use std::ops::Range;
 

@@ -2,7 +2,7 @@
 //! custom metrics.
 //!
 //! A [`Session`] has one user's variables and cookies. An origin, such as an identity provider, is given by its index;
-//! `None` stands for the service itself. *Evidence* is the text of a request and its response in the history. It is
+//! `None` stands for the service itself. The text of a request and its response for the history is
 //! made inside `with_issued`, which masks the given credentials.
 
 use std::borrow::Cow;

@@ -1,6 +1,4 @@
 //! What virtual users send, as their scheduler sees it.
-//!
-//! A *strand* numbers the requests that a user has in flight at once. It is always 0 without parallel steps.
 
 use bytes::Bytes;
 use tally_clients::{Exchange, Hop, Response};

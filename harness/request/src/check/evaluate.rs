@@ -1,8 +1,8 @@
 //! Evaluates a condition on a response, and gives the reason if it does not hold.
 //!
-//! The logic is three-valued (Kleene): a part that needs an unreadable body is *unknown*. `unknown && false` is false and
-//! `unknown || true` is true; any other combination with unknown stays unknown. A false condition is also marked *gone* if
-//! the value that it asks for is absent, as opposed to wrong.
+//! The logic is three-valued (Kleene): a part that needs an unreadable body is neither true nor false, but unknown.
+//! `unknown && false` is false and `unknown || true` is true; any other combination with unknown stays unknown. A false
+//! condition also tells whether the value that it asks for is absent ([`Gone`](crate::CheckOutcome::Gone)) or wrong.
 
 mod coincidence;
 mod functions;

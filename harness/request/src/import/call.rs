@@ -1,5 +1,5 @@
-//! Collects the flags of one curl *call*, and builds a request for each of its URLs. A call is a whole command, or the part
-//! of it between two `--next` flags.
+//! Collects the flags of a curl command, or of its part between two `--next` flags, in a [`Call`], and builds a request for
+//! each of its URLs.
 
 use super::limits::{Budget, MAX_HEADERS, MAX_REQUEST_BYTES, request_too_large};
 use super::secrets::Secrets;

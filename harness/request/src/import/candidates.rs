@@ -1,5 +1,5 @@
 //! Finds the values in a recorded response that a later request may send back, such as a CSRF token in a hidden form
-//! field. For each *candidate* it can write the capture that extracts it in a replay.
+//! field. For each [`Candidate`] it can write the capture that extracts it in a replay.
 
 use core::fmt::NumBuffer;
 use std::sync::LazyLock;

@@ -125,7 +125,7 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
     lines
 }
 
-/// The arguments of a command line (Microsoft, *Parsing C command-line arguments*), stopping once there are more than
+/// The arguments of a command line (Microsoft, "Parsing C command-line arguments"), stopping once there are more than
 /// [`MAX_WORDS`].
 fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
     let mut words = Vec::new();

@@ -1,4 +1,4 @@
-//! Imports the requests of a HAR 1.2 file (*HTTP Archive*), in which browsers and proxies record their traffic.
+//! Imports the requests of a HAR 1.2 file (HTTP Archive), in which browsers and proxies record their traffic.
 //!
 //! A token or id that the server issued during the recording would be stale in a replay. The import therefore finds the
 //! response that each such value came from, and adds a capture to it, which stores the fresh value in a variable.

@@ -1,9 +1,9 @@
 //! The logins of the rehearsal are Tally's own, and count against the service's limits on logins, sessions or accounts.
 //!
 //! Each of them may take the place of one user, and no response says so: a site may lock a user out with the page for a wrong
-//! password. So as many users as there were such logins are *displaced* if the service turns them away before they have completed an
-//! iteration. Their refusals are undecided, and those of any further user are errors. After a fault, only a 429 displaces a user: the
-//! fault is what the run tests.
+//! password. So if the service turns users away before they have completed an iteration, Tally assumes that it has displaced them, up
+//! to the number of its own logins. Their refusals are undecided, and those of any further user are errors. After a fault, it assumes
+//! that only for a 429: the fault is what the run tests.
 
 use tally_history::{Cause, Completion, Status};
 

@@ -1,7 +1,7 @@
 //! Recognizes a text search that may match by coincidence in a response that lists many items.
 //!
 //! `body contains n` finds 1 in `17`, and also in `"page": 1`. Likewise `pear` is in `pearl`. Such a match shows neither
-//! that the item was kept nor that it outlived its deletion, so it is *unknown*.
+//! that the item was kept nor that it outlived its deletion, so it counts as neither true nor false.
 //! A search without a match does show that the item is not listed.
 
 use std::collections::BTreeSet;
