@@ -197,6 +197,9 @@ impl Action {
 }
 
 /// A condition with the ports in its strings filled in, such as that of `'127.0.0.1:{{ port }}'`.
+///
+/// A condition is no template: one of its strings may have a `{{` as text. So `}}` closes the nearest `{{`, and not the
+/// first, as it does in [`tally_request::pieces`].
 fn with_ports(condition: &Check, scope: &Scope) -> Result<Check, ParseError> {
     let mut parts = condition.text().split("{{");
     let mut text = parts.next().unwrap_or_default().to_owned();

@@ -76,7 +76,7 @@ pub use generated::{Draws, Generator, Random, TimeFormat};
 pub use location::{absolute_url, split_url};
 pub use number::canonical;
 pub use path::Path;
-pub use piece::{Piece, pieces, replace_placeholders};
+pub use piece::{Piece, is_plain_text, pieces, replace_placeholders, split_at_placeholder};
 pub use request::{
     Binary, BoundRequest, MAX_BODY, Method, Part, Request, RowFiles, body_text, has_placeholder, media_type,
 };

@@ -40,6 +40,17 @@ pub fn pieces(template: &str) -> impl Iterator<Item = Piece<'_>> {
     })
 }
 
+/// Splits `template` where its first placeholder begins, closed or not. The second part is empty if it has none.
+pub fn split_at_placeholder(template: &str) -> (&str, &str) {
+    let text = pieces(template).next().filter(Piece::is_text);
+    template.split_at(text.map_or(0, |piece| piece.written.len()))
+}
+
+/// Whether `template` has no placeholder, not even one that is not closed.
+pub fn is_plain_text(template: &str) -> bool {
+    pieces(template).all(|piece| piece.is_text())
+}
+
 /// Replaces each placeholder of `template` by the result of `replace` for what is between its braces. One without a
 /// result stays as written.
 pub fn replace_placeholders(template: &str, mut replace: impl FnMut(&str) -> Option<String>) -> String {
@@ -82,6 +93,21 @@ mod tests {
                 (26, "{{ b }", false, None),
             ]
         );
+    }
+
+    #[test]
+    fn plain_text_ends_at_the_first_opening_braces() {
+        for (text, rest) in [
+            ("", ""),
+            ("{ a }}", ""),
+            ("", "{{ a }}b"),
+            ("\u{e4}/", "{{{ a }}{{ b }}"),
+            ("a", "{{ b"),
+        ] {
+            let template = [text, rest].concat();
+            assert_eq!(split_at_placeholder(&template), (text, rest));
+            assert_eq!(is_plain_text(&template), rest.is_empty(), "{template}");
+        }
     }
 
     #[test]

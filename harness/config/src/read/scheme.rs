@@ -1,5 +1,7 @@
 //! Finds the protocol of a file from its `[target]`, before any request is read.
 
+use tally_request::is_plain_text;
+
 use crate::diagnose::Place;
 use crate::document::{Node, Value};
 use crate::keys::Reader;
@@ -38,8 +40,7 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
     let Some(written) = url.text() else {
         return Ok(from_protocol_key);
     };
-    let has_placeholder = written.contains("{{");
-    if !has_placeholder {
+    if is_plain_text(written) {
         return Ok(scheme_of_url(written));
     }
     let expanded = database_url::expand(written, &|name| file.environment.and_then(|lookup| lookup(name)))

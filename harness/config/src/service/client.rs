@@ -3,7 +3,7 @@
 //! A driver is a user's program that Tally hands requests to, for a protocol that Tally does not speak itself.
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Name, Scope, Syntax, Template};
+use tally_request::{Name, Scope, Syntax, Template, is_plain_text};
 
 use super::database_url::{self, DatabaseUrl};
 use super::program::{ProcessKeys, unknown_name};
@@ -125,7 +125,7 @@ impl Client {
             .node("url")
             .and_then(|url| database_url::first_url(url).text());
         self.written_url = written
-            .filter(|text| text.contains("{{") || url.get("password").is_some())
+            .filter(|text| !is_plain_text(text) || url.get("password").is_some())
             .map(str::to_owned);
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tally_request::{Request, Template};
+use tally_request::{Request, Template, is_plain_text};
 
 use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
 use super::containers::ContainerKeys;
@@ -204,7 +204,7 @@ fn check_client_certificate(target: &Table<TargetKeys>, diagnostics: &mut Diagno
 fn written_texts(file: &Reader, target: &Reader) -> Vec<String> {
     let urls = target.node("url").map_or_default(Node::texts);
     let is_database = target.scheme.is_some() && !target.has("driver");
-    if is_database || !urls.iter().any(|url| url.contains("{{")) {
+    if is_database || urls.iter().copied().all(is_plain_text) {
         return Vec::new();
     }
     file.nodes()

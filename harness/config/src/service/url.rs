@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use tally_request::{is_plain_text, split_at_placeholder};
 
 use super::database_url::{DatabaseUrl, expand};
 use crate::Invalid;
@@ -136,8 +137,8 @@ impl FromValue for Url {
         };
         let text = match database_url {
             Some(url) => url.map(|url| url.address),
-            None if text.contains("{{") => expand(text, &|name| field.parent.environment?(name)),
-            None => Ok(text.to_owned()),
+            None if is_plain_text(text) => Ok(text.to_owned()),
+            None => expand(text, &|name| field.parent.environment?(name)),
         };
         let url = text.and_then(|text| {
             let other_scheme = field.parent.scheme.and_then(|scheme| {
@@ -174,7 +175,7 @@ impl TryFrom<String> for Url {
         // A stored URL was valid when it was written. Outside HTTP it always has a port, so it needs no default.
         let other_scheme = text.split_once("://").map(|(name, _)| (name, NO_DEFAULT_PORT));
         // Its path may have been masked since, and a placeholder is not valid in a URL.
-        let (valid, masked) = text.split_at(text.find("{{").unwrap_or(text.len()));
+        let (valid, masked) = split_at_placeholder(&text);
         let mut url = Self::parse(valid)
             .or_else(|_| Self::parse_with(valid, other_scheme))
             .map_err(|invalid| invalid.problem)?;

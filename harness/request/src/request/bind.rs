@@ -7,6 +7,7 @@ use super::bound::{BoundRequest, Message};
 use super::multipart::Multipart;
 use super::{Method, Request};
 use crate::error::ParseError;
+use crate::piece::split_at_placeholder;
 use crate::schema::Call;
 use crate::scope::{Scope, Values};
 use crate::template::{BoundTemplate, Template, Within};
@@ -44,7 +45,10 @@ impl Request {
         authorities.extend(header_text(&headers, "Host"));
         let has_content_length = has_header("Content-Length");
         // If the body is a file chosen per row, or begins with a placeholder, its format is known only when it is sent.
-        let starts_with_value = |body: &Template| body.text().trim_start().starts_with("{{");
+        let starts_with_value = |body: &Template| {
+            let (text, rest) = split_at_placeholder(body.text());
+            text.trim().is_empty() && !rest.is_empty()
+        };
         let detects_json_body = !has_header("Content-Type")
             && (self.row_files.is_some() || self.body.as_ref().is_some_and(starts_with_value));
 

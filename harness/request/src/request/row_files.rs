@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Binary;
 use crate::error::ParseError;
+use crate::piece::is_plain_text;
 use crate::scope::{Scope, Values};
 use crate::template::{BoundTemplate, Template, Within};
 
@@ -47,7 +48,7 @@ impl BoundRowFiles {
 
 /// Whether the name of a file is a template.
 pub fn has_placeholder(file: &Path) -> bool {
-    file.to_string_lossy().contains("{{")
+    !is_plain_text(&file.to_string_lossy())
 }
 
 /// The media type that the extension of a file suggests.

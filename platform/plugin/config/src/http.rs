@@ -7,7 +7,7 @@ use tally_config::{Diagnostics, Experiment, Reader, RequestSpec, quoted};
 use tally_expression::code::UNKNOWN_FUNCTION;
 use tally_model::Layer;
 use tally_model::http::PATH_PREFIX;
-use tally_request::Request;
+use tally_request::{Request, split_at_placeholder};
 
 use crate::experiment::{PlatformExperiment as _, Settings};
 
@@ -30,10 +30,8 @@ enum Addressee<'a> {
 }
 
 fn addressee(request: &Request) -> Addressee<'_> {
-    let path = request.path.text();
-    let (literal, has_placeholder) = path
-        .split_once("{{")
-        .map_or((path, false), |(start, _)| (start, true));
+    let (literal, variable) = split_at_placeholder(request.path.text());
+    let has_placeholder = !variable.is_empty();
     match literal.strip_prefix(PATH_PREFIX) {
         Some(rest) => match rest.split_once(['/', '?']) {
             Some((name, _)) => Addressee::Function(name),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_request::is_plain_text;
 
 use crate::diagnose::Diagnostics;
 use crate::keys;
@@ -35,7 +36,7 @@ pub(super) fn read(table: &Table<Stream>, diagnostics: &mut Diagnostics) -> Stre
         .keys
         .last
         .as_ref()
-        .is_some_and(|text| text.trim().is_empty() || text.contains("{{"))
+        .is_some_and(|text| text.trim().is_empty() || !is_plain_text(text))
     {
         table
             .invalid("last", "F0205", "`last` needs a fixed text", diagnostics)
