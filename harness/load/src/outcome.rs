@@ -475,3 +475,59 @@ fn redirect_objection(
         }
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use tally_config::{Format, Plan, Url};
+
+    use super::*;
+
+    #[test]
+    fn a_header_that_the_response_to_a_failed_request_repeats_is_masked() {
+        // Learned tokens are known to the whole process, so no other test may use these.
+        let (secret, order) = ("q7Zr2Lx9Vb4Nw8Kd3Tf6", "m4Yc8Hs1Gj5Pe9Ua2Wn7");
+        let text = format!(
+            r#"
+            version = 1
+            name = "case"
+            phases.measure = "1s"
+            target.url = "http://localhost:1"
+            [[load]]
+            name = "get"
+            rate = "1/s"
+            request = "GET /"
+            headers.X-Tenant = "{secret}"
+            [[check]]
+            name = "seen"
+            that = "json('$.seen') == 'nobody'"
+            "#
+        );
+        let format = Format::default().with_schemes(crate::protocol::schemes());
+        let experiment = tally_config::parse(&text, &format).unwrap();
+        let plan = Plan::expand(&experiment, &format);
+        let url = Url::parse("localhost").unwrap();
+        let loads =
+            BoundLoads::at(&experiment, experiment.service().unwrap(), &plan, &url, "case-1").unwrap();
+
+        // Nothing in the response says which of the two values is a secret.
+        let body = format!(r#"{{"seen": "{secret}", "order": "{order}"}}"#);
+        let response = Response::parse(format!("HTTP/1.1 200 OK\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut sent = Sent::scheduled(0, 0);
+        (sent.sent_ns, sent.attempts, sent.status) = (Some(0), 1, 200);
+        let exchange = Exchange {
+            sent,
+            response: Some(response),
+        };
+        let position = RequestPosition {
+            load: 0,
+            ordinal: 0,
+            n: 0,
+        };
+        let done = complete(&loads, position, &exchange).done;
+
+        assert_eq!(done.cause, Some(Cause::Check));
+        let (reason, shown) = (done.reason.unwrap(), done.transcript.unwrap().response);
+        assert!(reason.contains("***") && !reason.contains(secret), "{reason}");
+        assert!(shown.contains(order) && !shown.contains(secret), "{shown}");
+    }
+}
