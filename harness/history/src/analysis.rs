@@ -2,10 +2,7 @@
 //!
 //! Memory does not grow with the number of requests: each takes 56 bytes of a temporary file.
 //!
-//! A request's *arrival* is when its successful response is complete. A fault's *impact window* has the due times of
-//! the requests that the fault can have harmed.
-//!
-//! That includes requests in flight when the fault hit. `in_flight` finds those that were due more than a second earlier.
+//! An impact window includes requests in flight when the fault hit. `in_flight` finds those that were due more than a second earlier.
 
 mod checks;
 mod classes;

@@ -1,6 +1,6 @@
 //! How many connections, and how many rows of its data table, each load of a trial used.
 //!
-//! These *carriers* are stored separately, because the history does not show the connection or the table row of a
+//! These counts are stored separately, because the history does not show the connection or the table row of a
 //! request.
 
 use serde::{Deserialize, Serialize};

@@ -34,7 +34,7 @@ pub struct ArmRecord {
 pub struct ArmTrial {
     /// Which arm, from 0.
     pub arm: usize,
-    /// The number of its pair, from 1. A *pair* is one trial of each arm, all with the same seed.
+    /// The number of its pair, from 1.
     pub pair: u32,
     /// The seed.
     pub seed: u64,

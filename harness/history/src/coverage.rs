@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// One situation that tests a promise, with the number of times that it occurred.
 ///
 /// A lock that nobody contended for shows no violation however broken it is. So a checker names the situations in which a
-/// violation would have shown, and its result is *cannot tell* if a required one never occurred.
+/// violation would have shown, and its result is "cannot tell" if a required one never occurred.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// A plural noun phrase that can follow "no": `acquires while another client held the lock`.

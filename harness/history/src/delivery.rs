@@ -1,6 +1,6 @@
 //! Who sent which message, and what each listener got.
 //!
-//! A *message* is known by the number in the `{{ id }}` that it carries. A *socket* is one WebSocket connection, known by
+//! A message is known by the number in the `{{ id }}` that it carries, and a WebSocket connection by
 //! the number of the request that opened it.
 
 use std::collections::BTreeMap;

@@ -142,7 +142,7 @@ impl CheckResult {
         Self { coverage, ..self }
     }
 
-    /// Turns *valid* into *cannot tell* if a required situation never occurred.
+    /// Turns "valid" into "cannot tell" if a required situation never occurred.
     pub fn require_coverage(&mut self) {
         // Only a required situation that never occurred has a remedy.
         let missing = self

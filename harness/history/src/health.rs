@@ -2,11 +2,11 @@
 //!
 //! `docs/reference/recovery.md` has the promise to users, and `harness/runner/src/run/verdicts/laws.rs` the laws.
 //!
-//! The history of each group is divided into *periods* that do not overlap, so an outage is observed only once.
+//! The history of each group is divided into periods that do not overlap, so an outage is observed only once.
 //! `detect` finds the bad requests of a period, `blame` finds their suspects and joins them into outages, and `judge`
 //! holds each outage to its deadline. `recovery` derives the times of each fault from the outages that it is suspected
-//! of. `evidence` demands successes after the faults, `attribution` doubts the errors under them, and `overtime` decides
-//! which loads go on.
+//! of, and from what `stall` finds. `evidence` demands successes after the faults, `attribution` doubts the errors under
+//! them, and `overtime` decides which loads go on.
 
 mod attribution;
 mod blame;
@@ -16,6 +16,7 @@ mod judge;
 mod overtime;
 mod reads;
 mod recovery;
+mod stall;
 mod standard;
 mod timeline;
 

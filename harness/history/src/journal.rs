@@ -1,4 +1,4 @@
-//! The *journal* of a program, container or pod: its starts and exits, and a thinned copy of its log, all with times.
+//! Writes and reads the journal of a program, container or pod.
 //!
 //! A log may have no times, and rotation drops its older parts. The journal has each [`Shape`] of line at most once a
 //! second, so a rare line outlasts a flood of similar ones, and a report need not read the flood. It is plain text,

@@ -9,11 +9,24 @@
 //! - The *contract* says what checkers have to examine and may assume; the *promises*, what the service is held to.
 //! - A *window* is a part of a trial. It has the requests that were due in it, whenever they were sent or answered.
 //! - A *row* is the compact form of a request. Its *class* is its endpoint, node, status and cause of failure.
-//! - The rule for outages judges each *group* of requests on its own: a load, one step, or its requests to one node.
+//! - A request's *arrival* is when its successful response is complete.
+//! - A fault's *impact window* has the due times of the requests that it can have harmed.
+//! - *Coverage* counts the situations in which a violation would have shown. A *doubt* says why a checker cannot tell.
+//! - A program's *journal* has its starts and exits, and a thinned copy of its log, all with times.
+//! - A *pair* is one trial of each arm of a comparison, all with the same seed.
+//! - A *rise* is one increase in load together with the scale-up that followed it. Its *stages* are the moments on the
+//!   way, such as the decision to scale and the first new pod becoming ready.
+//!
+//! ## Outages
+//!
+//! - Each *group* of requests is judged on its own: a load, one step, or its requests to one node. A *slot* counts those
+//!   that were sent at about the same time. Its *baseline* is its requests before the first fault.
 //! - An *outage* is a time in which more requests of a group failed than its *error budget* explains. Its *suspects*
 //!   are the faults that may have caused it, and its *deadline* is when it has to be over.
+//! - A *period* lasts from the start of one fault to that of the next. A fault is *cleared* once it is no suspect.
+//! - A *lull* is a time of successes within an outage, and a *streak* the time for which a service has worked since one.
+//! - A *stall* is a time in which a request of a group waited, and none succeeded.
 //! - The *overtime* is the time for which a load goes on after its planned end, while an outage is undecided.
-//! - *Coverage* counts the situations in which a violation would have shown. A *doubt* says why a checker cannot tell.
 //!
 //! # Example
 //!

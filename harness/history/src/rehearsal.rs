@@ -1,7 +1,7 @@
 //! `rehearsal.json` of a trial: what each read-back check was seen to detect.
 //!
-//! In a *rehearsal*, Tally evaluates such a check before and after a request, to learn whether the check can see the
-//! effect of that request at all.
+//! Tally evaluates such a check before and after a request, to learn whether the check can see the effect of that
+//! request at all.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,6 @@
 //! The status of a response in each protocol, and what it says of the request.
 //!
-//! Besides HTTP and gRPC, there are protocols of *commands*, such as those of Redis and PostgreSQL, which name their
-//! errors.
+//! HTTP and gRPC number their errors. Protocols that send commands, as to Redis and PostgreSQL, name them.
 
 use std::fmt;
 

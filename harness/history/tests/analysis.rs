@@ -174,45 +174,6 @@ fn of_requests(requests: impl IntoIterator<Item = (u64, u64, bool)>, faults: &[F
     Analysis::read(&TrialReader::at(directory.path()), &[], 1).unwrap()
 }
 
-/// A pause at 2 s takes hold only after some more requests have succeeded. None fails, so there is no outage.
-#[test]
-fn successes_before_a_pause_takes_hold_are_no_recovery_from_it() {
-    let seen = |at, evidence: &str| {
-        let evidence = evidence.to_owned();
-        Some(Effect { at: ms(at), evidence })
-    };
-    for (spacing, slipped, stall) in [2, 10, 50]
-        .into_iter()
-        .flat_map(|spacing| [1, 2, 5].map(|slipped| (spacing, slipped)))
-        .flat_map(|(spacing, slipped)| [0, 200, 3_000].map(|stall| (spacing, slipped, stall)))
-    {
-        let stopped = 2_000 + slipped * spacing;
-        let frozen = stopped..stopped + stall;
-        let requests = (0..6_000).step_by(spacing as usize).map(|due| {
-            let served = if frozen.contains(&due) { frozen.end } else { due };
-            (due, served + 1, false)
-        });
-        let fault = FaultRecord {
-            effective: seen(2_000, "stopped"),
-            healed: seen(frozen.end, "goes on"),
-            recovered: seen(
-                2_001,
-                "no outage: the first success of a request that was due since",
-            ),
-            ..FaultRecord::planned("f", "pause", "server", ms(2_000), Duration::from_millis(stall))
-        };
-        let summary = of_requests(requests, &[fault]).summary(Window {
-            from: ms(0),
-            to: ms(6_000),
-        });
-        assert_eq!(
-            summary.faults[0].time_to_recover,
-            Some((stall + 1) * MS),
-            "every {spacing} ms, {slipped} slipped in"
-        );
-    }
-}
-
 /// The requests and the successful responses per second of a load that ran for 2 s and was measured from `from` ms.
 fn rates(from: u64, requests: impl IntoIterator<Item = (u64, u64)>) -> [f64; 2] {
     let mut analysis = of_requests(requests.into_iter().map(|(due, end)| (due, end, false)), &[]);

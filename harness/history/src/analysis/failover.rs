@@ -1,7 +1,6 @@
 //! Finds who led a cluster, and how soon a new leader took over and acknowledged writes.
 //!
-//! A *period* is a time in which the same nodes held a role. For each fault, the periods before it show the old leader,
-//! and those after it the new one.
+//! The holders of a role before a fault show the old leader, and those after it the new one.
 //!
 //! Writes are the requests that are read back, or that change the state of a model. If an experiment has none of
 //! these, every request counts except `GET`, `HEAD`, `OPTIONS` and `SELECT`.

@@ -3,7 +3,7 @@
 //! An impact window reaches back at most one second, so an older request is counted at the start of the fault instead of its due time.
 //! Extending the window would also excuse all other requests of that time.
 //!
-//! Such a request is *stalled* if it had already waited twice as long as is ordinary for its endpoint. Nothing shows whether it would
+//! If such a request had already waited twice as long as is ordinary for its endpoint, nothing shows whether it would
 //! have succeeded without the fault, so it can neither fail a service nor be left out of a pass. But if it also outlasts the time
 //! that the faults excuse, it has failed by itself, and counts at its due time.
 

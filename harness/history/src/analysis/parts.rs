@@ -1,5 +1,5 @@
-//! Counts the errors of the *parts* of a trial's load that can be too rare to show in a success rate: each step or
-//! distinct request, and each load of a plug-in.
+//! Counts the errors of each step or distinct request, and of each load of a plug-in. These can be too rare to
+//! show in a success rate.
 
 use std::collections::BTreeMap;
 

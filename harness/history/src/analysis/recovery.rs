@@ -33,55 +33,27 @@ impl Analysis {
         let final_gap = arrivals
             .last()
             .map_or(0, |last| self.rows.last_due.nanos_since(*last));
-        let times_by_load = self.fault_times_by_load(selection);
-        let times = |(index, fault): (usize, &FaultRecord)| {
+        let times = |fault: &FaultRecord| {
             let since_effect =
                 |later: Option<TrialTime>| Some(later?.nanos_since(fault.effective.as_ref()?.at));
             let recovered = match &selection.load {
                 Some(load) => fault.recovered_by_load.get(load).copied(),
                 None => fault.recovered.as_ref().map(|effect| effect.at),
             };
+            let time_to_recover = since_effect(recovered);
             // Without a recovery under load, the gap that is still open when the load ends is this fault's, and its length is unknown.
             let recovered_under_load = recovered.is_some() && recovered <= self.last_arrival;
             let is_known_longest = |gap: &u64| is_of_plugin || recovered_under_load || *gap >= final_gap;
-            let answer_gap = gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due);
-            let longest_wait = self.longest_wait(selection, window::of_fault(fault));
-
-            // A fault is dated from its request, so a few successes can slip in before it takes hold. They are no recovery
-            // from a stall: a time in which a request waited and none succeeded, although too briefly for an outage.
-            let had_no_outage = match &selection.load {
-                Some(load) => !fault.aftermath.proven_by_load.contains_key(load),
-                None => fault.had_no_outage(),
-            };
-            let stalls = times_by_load
-                .iter()
-                .map(|times| times[index].answer_gap.min(times[index].longest_wait));
-            let stall = stalls
-                .fold(answer_gap.min(longest_wait), Ord::max)
-                .filter(|_| had_no_outage && !is_of_plugin);
             FaultTimes {
                 name: fault.name.clone(),
                 time_to_detect: since_effect(fault.detected.as_ref().map(|effect| effect.at)),
-                time_to_recover: since_effect(recovered).map(|time| time.max(stall.unwrap_or(0))),
-                answer_gap: answer_gap.filter(is_known_longest),
-                longest_wait,
+                time_to_recover,
+                answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due)
+                    .filter(is_known_longest),
+                longest_wait: self.longest_wait(selection, window::of_fault(fault)),
             }
         };
-        self.faults.iter().enumerate().map(times).collect()
-    }
-
-    /// The times of each of several loads in `selection`, if a fault had no outage: one load's successes hide another's stall.
-    fn fault_times_by_load(&self, selection: &Selection) -> Vec<Vec<FaultTimes>> {
-        let loads = &self.classes.contract.loads;
-        if selection.load.is_some() || loads.len() < 2 || !self.faults.iter().any(FaultRecord::had_no_outage)
-        {
-            return Vec::new();
-        }
-        let of_loads = loads.iter().map(|load| Selection {
-            load: Some(load.name.clone()),
-            ..selection.clone()
-        });
-        of_loads.map(|selection| self.fault_times(&selection)).collect()
+        self.faults.iter().map(times).collect()
     }
 
     /// See [`FaultTimes::longest_wait`]. It can far exceed the time to recover: a service may answer new requests while those

@@ -3,7 +3,7 @@
 //! These users send nothing while they wait. If a service hangs for half of a trial, it may fail only one request per
 //! user, so the share of failed requests would hide the outage.
 //!
-//! The caller says which requests are *bad*. One *hung* if it also had no response after a wait of `SETTLING_TIME` or more.
+//! The caller says which requests count. Those without a response after `SETTLING_TIME` or more are also counted apart.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,13 +1,11 @@
 //! Follows a group through the trial: which faults may have caused its bad requests, and which of those are one outage.
 //!
-//! A fault is a suspect from its start. It is *cleared* if the group was working under it when the next fault began.
-//!
+//! A fault is a suspect from its start. It is cleared if the group was working under it when the next fault began.
 //! That takes 1 s and three requests. A cleared fault still answers for a new outage that begins more than 2 s after
 //! the deadline of the others. Unless it only slows something down, it is also a suspect of one that begins more than
 //! 2 s after their start or end.
 //!
-//! An outage is *delayed* if it begins under a fault after the group has worked under it for 2 s. An outage counts
-//! towards the time to recover of its suspects, and of the faults that begin while it lasts.
+//! An outage counts towards the time to recover of its suspects, and of the faults that begin while it lasts.
 
 use std::ops::Range;
 use std::time::Duration;

@@ -1,8 +1,6 @@
 //! Finds the bad requests of one group in one period that its error budget does not explain.
 //!
-//! The slots of the group become *marks*, which count good and bad requests. A statistical test, [`Stretch::scan`],
-//! then looks for a *run* of marks with more bad requests than the error budget explains. A *lull* is a time of
-//! successes between two bad requests of one outage.
+//! The slots of the group become [`Mark`]s, in which a statistical test, [`Stretch::scan`], looks for a [`Run`].
 
 use std::ops::Range;
 use std::time::Duration;

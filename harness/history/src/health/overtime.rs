@@ -2,8 +2,6 @@
 //!
 //! For example, if the service still fails when the load ends and its deadline is 10 s away, only further requests can
 //! show whether it recovers in time.
-//!
-//! A *streak* is the time for which a service has worked since an outage.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! What counts as healthy in a group of requests.
 //!
-//! Only the experiment file says how many requests may fail. The *baseline*, the requests before the first fault, shows
-//! what is slow, and whether the allowed errors come in bursts.
+//! Only the experiment file says how many requests may fail. The baseline shows what is slow,
+//! and whether the allowed errors come in bursts.
 
 use std::time::Duration;
 
@@ -53,7 +53,11 @@ pub(super) struct Standard {
     pub(super) longest_baseline_burst: Duration,
     /// The budget that the file states; 0 without one.
     pub(super) stated_budget: f64,
-    /// The longest wait for a response that still counts as ordinary.
+    /// The longest time between two successes before the first fault; none with fewer than two.
+    pub(super) longest_baseline_silence: Option<Duration>,
+    /// The longest wait for a response that the baseline's latency explains.
+    pub(super) max_usual_wait: Duration,
+    /// The same, but at least what a busy machine explains.
     pub(super) max_ordinary_wait: Duration,
     /// A success that takes longer is slow.
     pub(super) slow_threshold: Duration,
@@ -97,8 +101,11 @@ impl Standard {
         let mut latencies: Vec<Duration> = successes.map(|slot| slot.shortest_latency).collect();
         latencies.sort_unstable();
         let p90_latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
-        let max_ordinary_wait =
-            p90_latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
+        let max_usual_wait = p90_latency.map(|latency| latency.saturating_mul(SLOW_FACTOR));
+        let max_ordinary_wait = max_usual_wait.map(|wait| wait.max(MAX_NOISE_DURATION));
+        let with_success = baseline_slots.iter().filter(|slot| slot.served > 0);
+        let silences = (with_success.clone().zip(with_success.skip(1)))
+            .map(|(earlier, later)| later.first_arrival.since(earlier.first_arrival));
 
         // A burst is a series of slots in which most requests failed.
         let bursts = baseline_slots.split(|slot| slot.failed <= slot.served);
@@ -113,6 +120,8 @@ impl Standard {
             has_routine_errors,
             longest_baseline_burst: bursts.max().unwrap_or_default(),
             stated_budget,
+            longest_baseline_silence: silences.max(),
+            max_usual_wait: max_usual_wait.unwrap_or(MAX_NOISE_DURATION),
             max_ordinary_wait: max_ordinary_wait.unwrap_or(MAX_NOISE_DURATION),
             slow_threshold: max_ordinary_wait
                 .unwrap_or(Duration::MAX)

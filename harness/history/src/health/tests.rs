@@ -4,6 +4,7 @@ mod counting;
 mod detection;
 mod open_verdicts;
 mod overtime;
+mod stalls;
 mod suspects;
 mod thresholds;
 mod trial;

@@ -1,7 +1,6 @@
 //! Counts successes and failures over time. The size of the result does not depend on the number of requests.
 //!
-//! Requests are counted in short *slots* of time, separately for each group. Outages and recoveries are found from
-//! these counts.
+//! Each group has its own slots. Outages and recoveries are found from their counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -94,6 +93,8 @@ pub(super) struct Slot {
     pub(super) shortest_latency: Duration,
     /// When the first successful response arrived.
     pub(super) first_arrival: TrialTime,
+    /// When the last one did.
+    pub(super) last_arrival: TrialTime,
     /// When the last client stopped waiting.
     pub(super) end: TrialTime,
 }
@@ -114,6 +115,7 @@ impl Slot {
                 self.last_served = self.last_served.max(sent);
                 self.shortest_latency = self.shortest_latency.min(end.since(sent));
                 self.first_arrival = self.first_arrival.min(end);
+                self.last_arrival = self.last_arrival.max(end);
             }
             Fate::Failed | Fate::Rejected => {
                 self.failed += 1;

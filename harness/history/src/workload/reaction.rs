@@ -1,8 +1,5 @@
 //! How an autoscaler reacted, from the rise in load until latency recovered, computed from the stored lines and per-second data
 //! alone.
-//!
-//! A *rise* is one increase in load together with the scale-up that followed it. Its *stages* are the moments on the
-//! way, such as the decision to scale and the first new pod becoming ready.
 
 mod pods;
 
@@ -410,7 +407,7 @@ fn latency_bound(seconds: &[Second], faults: &[Window], rise_second: u64) -> Opt
     Some(median * SLOW_LATENCY_FACTOR)
 }
 
-/// The seconds with load after `rise_second`, each with whether it was *calm*: all its requests succeeded, with a p99
+/// The seconds with load after `rise_second`, each with whether all its requests succeeded, with a p99
 /// within `bound`.
 fn classify_seconds(seconds: &[Second], rise_second: u64, bound: u64) -> Vec<(u64, bool)> {
     let with_load: Vec<&Second> = seconds

@@ -3,8 +3,7 @@
 //! Each seed gives a run that clearly keeps or breaks its promises, the same service under a short load, and a changed copy for one
 //! law. `TALLY_TEST_SEEDS=0..50000` searches further.
 //!
-//! A change *acquits* if it turns any other verdict into a pass, and *accuses* if it turns any other verdict into a
-//! failure. Times are in milliseconds.
+//! Times are in milliseconds.
 
 mod case;
 mod errors;
@@ -13,6 +12,7 @@ mod overlap;
 mod overtime;
 mod record;
 pub(super) mod score;
+mod stalls;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

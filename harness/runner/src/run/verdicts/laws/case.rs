@@ -26,6 +26,8 @@ pub(super) enum Symptom {
     HangUntilFault,
     /// It succeeds after 1.5 s.
     Slow,
+    /// It succeeds at this time.
+    HeldUntil(u64),
     /// It gets a 429, which a check allows.
     AllowedRefusal,
 }
@@ -71,6 +73,8 @@ pub(super) enum Expects {
     Default,
     /// `time_to_recover < 8s`.
     Recovery,
+    /// `time_to_recover < 2s`, and `p99(latency) < 60s`.
+    RecoveryAndLatency,
     /// `p90(latency) < 500ms && success_rate >= 95%`, outside the faults.
     Latency,
     /// `success_rate >= 99%`, during the faults.

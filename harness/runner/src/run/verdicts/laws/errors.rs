@@ -130,7 +130,7 @@ fn generated_slow_services_are_not_charged_with_the_requests_that_a_fault_caught
 }
 
 /// Each seed gives a service that stops answering some seconds before its fault, which then ends the waits. It might have answered in
-/// time, so the only true verdict is *cannot tell*. One twin answers until the fault, and one lets them wait beyond its deadline.
+/// time, so the only true verdict is "cannot tell". One twin answers until the fault, and one lets them wait beyond its deadline.
 #[test]
 fn generated_hangs_before_a_fault_do_not_pass_and_fail_only_if_they_outlast_it() {
     let _census = Census::begin("hangs");

@@ -47,6 +47,9 @@ impl Case {
         text += match self.expects {
             Expects::Default => "",
             Expects::Recovery => "[[expect]]\nthat = 'time_to_recover < 8s'\n",
+            Expects::RecoveryAndLatency => {
+                "[[expect]]\nthat = 'time_to_recover < 2s && p99(latency) < 60s'\n"
+            }
             Expects::Latency => {
                 "[[expect]]\nthat = 'p90(latency) < 500ms && success_rate >= 95%'\nwhen = 'steady'\nload = 'work'\n"
             }
@@ -96,6 +99,7 @@ impl Case {
             Some(Symptom::Hang) => TIMEOUT.max(caught_at.map_or(0, |at| at + 1 - sent)),
             Some(Symptom::Stuck) => self.end,
             Some(Symptom::Slow) => 1_500,
+            Some(Symptom::HeldUntil(until)) => until + 2 - sent,
             Some(_) if let Some(at) = caught_at => at + 1 - sent,
             Some(_) => 2 + sent % 7,
             None => self.service_time + 2 + sent % 7,
@@ -115,7 +119,7 @@ impl Case {
 
         let done = &mut record.done;
         match symptom {
-            None | Some(Symptom::Slow) => {
+            None | Some(Symptom::Slow | Symptom::HeldUntil(_)) => {
                 let mut symptoms = self.troubles.iter().map(|trouble| trouble.symptom);
                 done.needs_read_back = symptoms.any(|symptom| symptom == Symptom::AllowedRefusal);
             }
