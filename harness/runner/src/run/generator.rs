@@ -25,6 +25,8 @@ pub(super) struct Generator {
     pub(super) late_requests: u64,
     /// Requests of open loads that were due but never sent.
     pub(super) dropped: u64,
+    /// For how long Tally competed with the service for CPUs; zero if that was too brief to matter.
+    pub(super) crowded: Duration,
 }
 
 impl Generator {
@@ -42,9 +44,15 @@ impl Generator {
         ended_early: bool,
     ) -> Self {
         let lag_at = |quantile: f64| lag.value_at_quantile(quantile);
+        // The lanes run at the same time, so their times do not add up.
+        let crowded = reports
+            .iter()
+            .filter(|lane| lane.open && lane.report.is_crowded())
+            .map(|lane| lane.report.crowded)
+            .max()
+            .unwrap_or_default();
         // Latency that may be Tally's own doing must not excuse its lag.
-        let crowded = reports.iter().any(|lane| lane.open && lane.report.is_crowded());
-        let latency_p99 = Duration::from_nanos(if crowded { 0 } else { latency_p99 });
+        let latency_p99 = Duration::from_nanos(if crowded.is_zero() { latency_p99 } else { 0 });
         let bound = lag_bound(latency_p99);
 
         // A closed load has more planned requests than it can send; the unsent ones were not due.
@@ -62,7 +70,7 @@ impl Generator {
             bound: bound.as_nanos() as u64,
             valid: dropped == 0 && is_valid(lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|lane| lane.report.realtime),
-            crowded,
+            crowded: !crowded.is_zero(),
             lacked_connections: super::lateness::lacked_connections(
                 reports,
                 Duration::from_nanos(lag_at(1.0)),
@@ -75,6 +83,7 @@ impl Generator {
             facts,
             late_requests: sent_beyond(lag, bound) + dropped,
             dropped,
+            crowded,
         }
     }
 

@@ -23,8 +23,8 @@ pub(in crate::run) enum Disturbance {
     /// Every request was sent, but `count` of them late, by at most `lag` nanoseconds. `kept_up` says that the
     /// generator still offered nearly the planned rate.
     Late { count: u64, lag: u64, kept_up: bool },
-    /// Tally took CPU time that the service needed.
-    Crowded,
+    /// Tally took CPU time that the service needed, for this long. That is the most that it can have added to a request.
+    Crowded { length: Duration },
     /// The load went through Tally's tunnel. Without it, the users of a closed load would have sent more.
     Tunnel { delay: TunnelDelay, is_closed: bool },
     /// The machine was short of CPU for this long, which is the most that it can have added to any time.
@@ -52,7 +52,9 @@ impl Disturbance {
         let all = [
             result.is_client_stuck.then_some(Self::Driver),
             (!facts.valid && generator.dropped == 0).then_some(late),
-            facts.crowded.then_some(Self::Crowded),
+            (!generator.crowded.is_zero()).then_some(Self::Crowded {
+                length: generator.crowded,
+            }),
             result.tunnel.map(|delay| Self::Tunnel { delay, is_closed }),
             (!busy.is_zero()).then(|| Self::busy(busy, experiment, plan)),
         ];
@@ -82,12 +84,12 @@ impl Disturbance {
         )
     }
 
-    /// The reason for *cannot tell*, and the clause that explains it after "but" in a message.
+    /// The reason why the result is unknown, and the clause that explains it after "but" in a message.
     pub(super) const fn reason(self) -> (Reason, &'static str) {
         match self {
             Self::Driver => (Reason::Driver, "the driver may explain that"),
             Self::Late { .. } => (Reason::GeneratorLate, "the generator was late"),
-            Self::Crowded => (Reason::Crowded, "Tally competed with the service for CPUs"),
+            Self::Crowded { .. } => (Reason::Crowded, "Tally competed with the service for CPUs"),
             Self::Tunnel { .. } => (Reason::Tunnel, "Tally's tunnel may explain that"),
             Self::Busy { .. } => (Reason::BusyMachine, "the machine was busy"),
         }
@@ -99,8 +101,10 @@ impl Disturbance {
             Self::Late { count, .. } => {
                 count.max(window.counts.late) as f64 / window.counts.sent.max(1) as f64
             }
-            Self::Busy { length, .. } => length.as_nanos() as f64 / window.length.as_nanos().max(1) as f64,
-            Self::Driver | Self::Crowded | Self::Tunnel { .. } => 1.0,
+            Self::Busy { length, .. } | Self::Crowded { length } => {
+                length.as_nanos() as f64 / window.length.as_nanos().max(1) as f64
+            }
+            Self::Driver | Self::Tunnel { .. } => 1.0,
         };
         (BACKLOG_FACTOR * stalled).min(1.0)
     }
@@ -109,11 +113,11 @@ impl Disturbance {
     /// for durations of requests, and false for others, such as the time to recover.
     pub(super) fn max_delay_seconds(self, function: Function, is_of_requests: bool) -> f64 {
         match (self, function) {
-            (Self::Crowded, _) if !is_of_requests => 0.0,
-            (Self::Driver | Self::Crowded, _) => f64::INFINITY,
+            (Self::Crowded { .. }, _) if !is_of_requests => 0.0,
+            (Self::Driver, _) => f64::INFINITY,
             // A late request waits for the generator, and then for the others that were sent with it.
             (Self::Late { lag, .. }, _) => 2.0 * lag as f64 / 1e9,
-            (Self::Busy { length, .. }, _) => length.as_nanos() as f64 / 1e9,
+            (Self::Busy { length, .. } | Self::Crowded { length }, _) => length.as_nanos() as f64 / 1e9,
             // Percentiles are in hundredths of a percent, so these are the ones above the median.
             (Self::Tunnel { delay, .. }, Function::Max | Function::Percentile(5_001..)) => {
                 delay.longest.as_secs_f64()
@@ -150,6 +154,16 @@ impl Disturbance {
             counts.answered += moved;
             counts.accepted += moved;
         }
+    }
+
+    /// How many of the requests in `window` it can have made fail.
+    pub(super) fn max_failures(self, window: &WindowSummary) -> u64 {
+        if matches!(self, Self::Driver) {
+            return window.counts.sent;
+        }
+        let mut best = window.clone();
+        self.excuse_failures(&mut best);
+        best.counts.answered - window.counts.answered
     }
 
     /// Widens the `known` values of a metric. `measured` looks up others of the same window.

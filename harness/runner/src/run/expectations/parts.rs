@@ -4,10 +4,10 @@
 //! Such a *part* may have few requests, so it misses the rate only if its errors are too many to be chance.
 
 use tally_config::{Experiment, Metric, Plan, When};
-use tally_history::{DEFAULT_ERROR_BUDGET, FaultRecord, Part, Window};
+use tally_history::{DEFAULT_ERROR_BUDGET, FaultRecord, Part, Window, WindowSummary};
 use tally_reports::{ExpectationLine, Reason};
 
-use super::Evaluator;
+use super::{Disturbance, Evaluator};
 
 /// A trial in which every part keeps the default rate is accused at most once in so many.
 const PROOF_ODDS: f64 = 10_000.0;
@@ -49,7 +49,7 @@ impl Evaluator<'_> {
                 .filter(|other| is_of_plugin || other.load == part.load);
             let limit = limits.iter().find(|limit| limit.name == load.name);
             if let Some(limit) = limit.filter(|limit| !limit.is_relaxed() && peers.count() > 1)
-                && let Some((held, reason, shown)) = self.judge_part(part, parts.len())
+                && let Some((held, reason, shown)) = self.judge_part(part, parts.len(), &window)
             {
                 lines.push(ExpectationLine {
                     text: format!("{} [load {name}]", limit.condition()),
@@ -65,8 +65,13 @@ impl Evaluator<'_> {
         lines
     }
 
-    /// The result, its reason and its text, unless `part` passes. It is one of `count`.
-    fn judge_part(&self, Part { counts, .. }: &Part, count: usize) -> Option<(Option<bool>, Reason, String)> {
+    /// The result, its reason and its text, unless `part` passes. It is one of `count` in `window`.
+    fn judge_part(
+        &self,
+        Part { counts, .. }: &Part,
+        count: usize,
+        window: &WindowSummary,
+    ) -> Option<(Option<bool>, Reason, String)> {
         let failed = counts.sent - counts.answered - counts.undecided - counts.outstanding;
         let is_proof = |failed| evidence(failed, counts.sent) >= (PROOF_ODDS * count as f64).ln();
         let seen = format!("{failed} of its {} request(s) failed", counts.sent);
@@ -74,8 +79,14 @@ impl Evaluator<'_> {
             let shown = format!("{seen}, too few to tell whether it works");
             return (failed == counts.sent).then_some((None, Reason::NoData, shown));
         }
-        if let Some(disturbance) = self.disturbances.first()
-            && !is_proof(failed.saturating_sub(counts.timeout + counts.late))
+        // At best, all failures that disturbances can have caused in the window were this part's.
+        let max_failures = |disturbance: &Disturbance| disturbance.max_failures(window);
+        let explained: u64 = self.disturbances.iter().map(max_failures).sum();
+        if !is_proof(failed.saturating_sub(explained.min(counts.timeout + counts.late)))
+            && let Some(disturbance) = self
+                .disturbances
+                .iter()
+                .max_by_key(|disturbance| max_failures(disturbance))
         {
             let (reason, excuse) = disturbance.reason();
             return Some((None, reason, format!("cannot tell: {seen}, but {excuse}")));

@@ -140,7 +140,7 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
             validity: &TrialValidity::default(),
             disturbances: &[],
         };
-        let disturbances = &[Disturbance::Crowded];
+        let disturbances = &[recorded::crowded(60_000)];
         let judged = Evaluator {
             disturbances,
             ..evaluator

@@ -9,8 +9,8 @@ use tally_history::{Counts, Custom, WindowSummary};
 use tally_reports::Reason;
 use tally_trial::{TrialResult, TunnelDelay};
 
-use super::Disturbance::{self, Crowded, Driver};
-use super::recorded::{PROGRAM, busy, late};
+use super::Disturbance::{self, Driver};
+use super::recorded::{PROGRAM, busy, crowded, late};
 use super::{SERVICE, fixtures};
 use crate::run::generator::Generator;
 
@@ -56,7 +56,7 @@ fn a_trial_has_the_disturbances_that_its_result_shows() {
         (|_, result| result.is_client_stuck = true, Some(Reason::Driver)),
         (|generator, _| generator.facts.valid = false, Some(Reason::GeneratorLate)),
         (|generator, _| (generator.facts.valid, generator.dropped) = (false, 1), None),
-        (|generator, _| generator.facts.crowded = true, Some(Reason::Crowded)),
+        (|generator, _| generator.crowded = Duration::from_secs(1), Some(Reason::Crowded)),
         (|_, result| result.tunnel = Some(DELAY), Some(Reason::Tunnel)),
         (|_, result| result.host.get_or_insert_default().throttled = Duration::from_secs(1), Some(Reason::BusyMachine)),
     ];
@@ -101,7 +101,7 @@ fn only_as_many_failures_are_excused_as_a_disturbance_can_have_caused() {
         (busy(500, true), 900, [50, 20, 30]),
         (busy(5_000, true), 920, [30, 20, 30]),
         (busy(5_000, false), 800, [150, 20, 30]),
-        (Crowded, 800, [150, 20, 30]),
+        (crowded(5_000), 800, [150, 20, 30]),
     ] {
         let mut window = window();
         disturbance.excuse_failures(&mut window);
@@ -127,8 +127,9 @@ fn a_metric_is_widened_to_the_best_value_that_it_may_have_had() {
     let cases: &[(Disturbance, Function, Metric, f64, [f64; 2])] = &[
         (Driver, Value, Metric::Lost, 3.0, [3.0, 3.0]),
         (Driver, Value, SuccessRate, 0.8, [0.0, f64::INFINITY]),
-        (Crowded, Max, Latency, 4.0, [0.0, 4.0]),
-        (Crowded, Max, TimeToRecover, 4.0, [4.0, 4.0]),
+        (crowded(20_000), Max, Latency, 4.0, [0.0, 4.0]),
+        (crowded(1_250), Max, Latency, 4.0, [3.0, 4.0]),
+        (crowded(20_000), Max, TimeToRecover, 4.0, [4.0, 4.0]),
         (busy(1_250, false), Value, SuccessRate, 0.8, [0.8, 0.8]),
         (busy(1_250, false), Max, TimeToRecover, 4.0, [2.75, 4.0]),
         (busy(1_250, false), Max, TimeToRecover, 1.0, [0.0, 1.0]),

@@ -173,6 +173,12 @@ pub(super) const fn busy(millis: u64, may_time_out: bool) -> Disturbance {
     }
 }
 
+pub(super) const fn crowded(millis: u64) -> Disturbance {
+    Disturbance::Crowded {
+        length: Duration::from_millis(millis),
+    }
+}
+
 pub(super) const fn late(count: u64, lag_millis: u64, kept_up: bool) -> Disturbance {
     Disturbance::Late {
         count,

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tally_history::{Ending, InvalidReason, Iteration, RequestRecord, TrialValidity};
 use tally_reports::ExpectationLine;
-use tally_reports::Reason::{Crowded, NoData};
+use tally_reports::Reason::{BusyMachine, Driver, NoData};
 
 use super::recorded::End::{self, Fails, Takes, TimesOut, Undecided};
-use super::recorded::{PROGRAM, Trial, assert_line, due};
+use super::recorded::{PROGRAM, Trial, assert_line, busy, crowded, due};
 use super::{Disturbance, SERVICE, ms};
 
 const STEPS: [&str; 5] = ["list", "buy", "rare", "pair", "pair"];
@@ -72,11 +72,19 @@ fn a_step_misses_the_default_only_with_more_errors_than_chance_explains() {
 }
 
 #[test]
-fn a_disturbance_excuses_the_timeouts_of_a_step_but_not_its_error_responses() {
+fn a_disturbance_excuses_only_the_timeouts_of_a_step_that_it_can_have_caused() {
     for (end, disturbances, result) in [
         (TimesOut(10), vec![], Ok(false)),
-        (TimesOut(10), vec![Disturbance::Crowded], Err(Crowded)),
-        (Fails, vec![Disturbance::Crowded], Ok(false)),
+        (TimesOut(10), vec![crowded(200)], Ok(false)),
+        (TimesOut(10), vec![busy(5_000, false)], Ok(false)),
+        (TimesOut(10), vec![busy(100, true)], Ok(false)),
+        (
+            TimesOut(10),
+            vec![crowded(200), busy(5_000, true)],
+            Err(BusyMachine),
+        ),
+        (TimesOut(10), vec![Disturbance::Driver], Err(Driver)),
+        (Fails, vec![busy(5_000, true)], Ok(false)),
     ] {
         let mut trial = trial(&requests(&[(0, 50, Takes(1)), (1, 5, end)]));
         trial.disturbances = disturbances;

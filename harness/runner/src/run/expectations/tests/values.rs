@@ -8,8 +8,8 @@ use tally_history::{
 };
 use tally_reports::Reason::{self, Imprecise, NoData, Unchecked, Untested};
 
-use super::recorded::{End, Trial, assert_line, busy, late, load};
-use super::{Disturbance, SERVICE, ms};
+use super::recorded::{End, Trial, assert_line, busy, crowded, late, load};
+use super::{SERVICE, kill, ms};
 
 fn healthy() -> Trial {
     Trial::new(SERVICE, &load(&[]), &[])
@@ -183,10 +183,37 @@ fn slow_responses_are_excused_by_a_disturbance_that_can_have_delayed_as_many() {
         (trial.check.too_slow, trial.check.overdue.count) = (too_slow, overdue);
         assert_eq!(trial.evaluator().slow_excuse(), excuse, "{too_slow}, {overdue}");
     }
-    trial.disturbances.push(Disturbance::Crowded);
+    trial.disturbances.push(crowded(200));
+    assert_eq!(trial.evaluator().slow_excuse(), None);
+    trial.disturbances.push(crowded(20_000));
     assert_eq!(trial.evaluator().slow_excuse(), Some(Reason::Crowded));
     trial.validity = TrialValidity::with([NoMoreRequests]);
     assert_eq!(trial.evaluator().slow_excuse(), Some(Reason::NoMoreRequests));
+}
+
+/// The service is slow for 15 of 20 s.
+#[test]
+fn tallys_own_cpu_use_excuses_only_the_requests_that_it_can_have_delayed() {
+    let mut trial = Trial::new(SERVICE, &load(&[(50..200, End::Takes(150))]), &[]);
+    for (millis, result) in [(200, Ok(false)), (2_000, Err(Reason::Crowded))] {
+        trial.disturbances = vec![crowded(millis)];
+        assert_line(&trial.judge("p50(latency) < 100ms", ""), result, "allowed 100 ms");
+    }
+}
+
+#[test]
+fn the_figure_of_the_named_window_comes_before_that_of_a_part_which_decided() {
+    let tables = format!("{SERVICE}[[fault]]\nname = 'hit'\nkind = 'kill'\nat = '5s'\nfor = '1s'\n");
+    let mut fault = kill("hit", 5_000, 100);
+    fault.aftermath.deadline = Some(ms(12_000));
+    let trial = Trial::new(&tables, &load(&[(80..90, End::Fails)]), &[fault]);
+    let line = trial.judge("success_rate >= 99%", "when = 'steady'");
+    assert_line(
+        &line,
+        Ok(true),
+        "; without the time allowed for recovery: success_rate = 100%",
+    );
+    assert!(line.shown.starts_with("success_rate = 9"), "{line:?}");
 }
 
 #[test]
