@@ -112,14 +112,14 @@ fn a_pass_needs_the_values() {
             "waiting",
             "max(metric.jobs) < 10",
             3,
-            "scrapes gave no value outside faults",
+            "scrapes gave no value, with no fault to excuse it",
         ),
         (
             4,
             "waiting",
             "max(metric.jobs) < 5",
             1,
-            "scrapes gave no value outside faults",
+            "scrapes gave no value, with no fault to excuse it",
         ),
     ] {
         let target = format!("url = 'http://{}'", failing(fails_from).address);

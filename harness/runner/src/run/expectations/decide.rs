@@ -4,7 +4,7 @@
 //! changed it. For example, a maximum latency of 120 ms does not fail a limit of 100 ms if a busy machine can have
 //! added 50 ms.
 //!
-//! After a fault, errors before the deadline are *excused*. In a result, `held` is none for *cannot tell*.
+//! After a fault, errors before the deadline do not count. In a result, `held` is none if Tally cannot tell.
 
 use std::time::Duration;
 
@@ -102,7 +102,10 @@ impl Case<'_> {
         .intersect(*last_span);
         let is_end_unexcused = Window::any_contains(&unexcused_spans, final_span.from);
 
-        let mut line = decide_within(unexcused_spans);
+        let line = self.after_own_values(
+            "without the time allowed for recovery",
+            decide_within(unexcused_spans),
+        );
         match line.held {
             // A pass also needs evidence that the service was healthy at the end of the window. A default leaves
             // that to the availability checker, which also has the requests after the load.
@@ -112,7 +115,6 @@ impl Case<'_> {
                     || is_end_unexcused
                     || (has_recovered && decide_within(vec![final_span]).held == Some(true)) =>
             {
-                line.shown += " (without the time allowed for recovery)";
                 line
             }
             Some(false) if whole_window_result.held.is_none() => line,
@@ -198,20 +200,30 @@ impl Case<'_> {
             );
             return Some(self.unknown(Reason::NoRecovery, shown));
         }
-        let mut line = Case {
+        let line = Case {
             error_window: window,
             window,
             ..self
         }
         .decide();
-        line.shown += &format!(
-            " (since the end of `{}`, and no better after its deadline)",
+        let period = format!(
+            "since the end of `{}`, and no better after its deadline",
             fault.name
         );
-        (line.held != Some(true)).then_some(line)
+        (line.held != Some(true)).then(|| self.after_own_values(&period, line))
     }
 
-    /// Decides on the windows as they are. A failure that disturbances can explain becomes *cannot tell*.
+    /// Puts the values of the expectation's own window before those of `line`, which was decided on another `period`. A
+    /// report labels the result with that window, and shows the same window's figures in its tables.
+    fn after_own_values(self, period: &str, line: ExpectationLine) -> ExpectationLine {
+        let own = self.expectation.evaluate(&|metric| self.measured(metric)).shown;
+        ExpectationLine {
+            shown: format!("{own}; {period}: {}", line.shown),
+            ..line
+        }
+    }
+
+    /// Decides on the windows as they are. A failure that disturbances can explain becomes unknown.
     fn decide(self) -> ExpectationLine {
         let held = self.holds(&[]);
         if held.unwrap_or(self.error_window.counts.offered == 0)
@@ -240,7 +252,8 @@ impl Case<'_> {
         }
     }
 
-    /// *Cannot tell*, if the expectation holds, or has no data, only because a fault took over requests that had long been waiting in vain.
+    /// An unknown result, if the expectation holds, or has no data, only because a fault took over requests that had
+    /// long been waiting in vain.
     fn doubt_stalls(self) -> Option<ExpectationLine> {
         let spans = &self.error_window.spans;
         let waits = (self.trial.analysis).stalled_waits(&self.expectation.selection, spans);
@@ -490,7 +503,8 @@ impl Case<'_> {
             let (Observations { count, missing, .. }, Interval { low, high }) = self.observed(metric)?;
             if metric.sample != Sample::One(Metric::TimeToVisible) {
                 let all = count as u64 + missing;
-                return (missing > 0).then(|| format!("{missing} of {all} scrapes gave no value outside faults"));
+                return (missing > 0)
+                    .then(|| format!("{missing} of {all} scrapes gave no value, with no fault to excuse it"));
             }
             let show = |seconds| Unit::Time.format_value(seconds);
             Some(if high.is_finite() {
