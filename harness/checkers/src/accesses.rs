@@ -1,7 +1,7 @@
 //! Keeps a stored trial from passing unchecked, if an earlier release recorded it with `reads` and `writes`.
 //!
-//! Those keys declared what each request did to a key of a register. Tally no longer judges such *accesses*, and the
-//! trial may have been unsafe.
+//! Those keys declared how each request accessed a key of a register. Tally no longer judges that, and the trial
+//! may have been unsafe.
 
 use tally_history::{CheckResult, Doubt, Line, Metric, Result};
 

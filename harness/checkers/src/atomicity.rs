@@ -1,6 +1,5 @@
 //! Checks that every interrupted write is either complete or absent.
 //!
-//! A write is *interrupted* if its outcome is unknown, for example because the service was killed before it responded.
 //! If a check has `atomic`, Tally reads such writes back. Finding a part of the write, or two copies of it, is a
 //! violation.
 

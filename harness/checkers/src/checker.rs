@@ -16,7 +16,7 @@ pub trait Checker {
     fn observe(&mut self, line: Line<'_>);
 
     /// Whether the checker counts the planned requests of the load. If not, it also gets the extra requests that Tally
-    /// sent while waiting for a recovery (the *overtime*) as [`Line::Request`].
+    /// sent in the overtime, as [`Line::Request`].
     fn counts_load(&self) -> bool {
         false
     }

@@ -1,10 +1,9 @@
 //! Checks that every acknowledged write was found when it was read back.
 //!
-//! A miss proves a loss only if the check's `within` had passed and no later read found the write. A write that was
-//! missed and then found is *late*.
+//! A miss proves a loss only if the check's `within` had passed and no later read found the write.
 //!
-//! A check that always passes proves nothing. So it also has to miss an item that was never written, its *negative
-//! control*. The trial's [rehearsal](tally_history::Rehearsal) records any other blind spots of the checks.
+//! A check that always passes proves nothing. So it also has to miss its negative control. The trial's
+//! [rehearsal](tally_history::Rehearsal) records any other blind spots of the checks.
 
 mod ledger;
 mod uncovered;

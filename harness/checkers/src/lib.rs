@@ -10,6 +10,12 @@
 //!   *incomplete* if a checker cannot tell, or else *clean*.
 //! - A *gap* is a defect of the record itself, such as a torn tail or missing lines. Gaps are Tally's fault, and make a
 //!   trial incomplete.
+//! - A write is *interrupted* if its outcome is unknown, and *late* if a read-back missed it and a later one found it.
+//! - A *negative control* is the read-back of an item that was never written.
+//! - A socket is *subscribed* from its first live message. It is *served* at a time if the server answered on it then,
+//!   and again after the *patience* (at least `within`), with no fault in between.
+//! - A message is *accepted* once the service has acknowledged it, a listener has it, or its sender's socket was served
+//!   after its pong.
 //!
 //! # Checkers
 //!

@@ -1,7 +1,7 @@
 //! `--find-rate`: finds the highest rate at which an experiment's expectations hold. This file rewrites the experiment for
 //! each rate and sets the bounds of the search; [`RateSearch`] chooses the rates.
 //!
-//! Rates count *arrivals*: single requests, or iterations of a scenario with several steps.
+//! A rate counts single requests, or iterations of a scenario with several steps.
 
 use std::time::Duration;
 

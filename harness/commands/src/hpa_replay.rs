@@ -1,7 +1,5 @@
-//! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through the current model, or with other settings.
-//!
-//! A *live* autoscaler is a real horizontal pod autoscaler (HPA) that was recorded on a cluster. The *model* is Tally's
-//! implementation of the same algorithm.
+//! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through Tally's current implementation of
+//! their algorithm, or with other settings.
 
 use std::path::PathBuf;
 

@@ -6,8 +6,10 @@
 //!
 //! # Terms
 //!
-//! The terms of `tally-core`, `tally-history`, `tally-config` and `tally-reports` apply. The modules of `tally hunt`
-//! share these:
+//! The terms of `tally-core`, `tally-history`, `tally-config`, `tally-reports` and `tally-runner` apply. In a Compose
+//! file, a *backing* service is a database, cache or broker, and *peers* are the nodes of one cluster.
+//!
+//! The modules of `tally hunt` share these:
 //!
 //! - A *case* is one variation of the experiment, with its own seed and a fixed schedule of faults.
 //! - A *finding* is a checker's violation, or a service that exits or stays down.
@@ -15,7 +17,10 @@
 //! - A *stall* is a fault that freezes or isolates a node: a pause, a partition or a black hole.
 //! - A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under
 //!   load. To *strike* a site is to trigger a crash or a disk error on that call.
-//! - The *sweep* is the systematic part of the search, which aims faults at sites.
+//! - The *sweep* is the systematic part of the search, which aims faults at sites. An attempt *hits* if its fault
+//!   fires in a run that can be checked, and *misses* otherwise.
+//! - In a power loss, a *tear* lets only a part of the data reach the disk. *Lost names* are directory operations, such
+//!   as renames, that are undone.
 //! - A *failover* is a run that hits a cluster's leader and then its successor.
 //!
 //! # Example

@@ -83,7 +83,7 @@ pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment)) -> Loade
     Ok(loaded)
 }
 
-/// Checks each variant (*arm*) that the `[compare]` table defines. Returns `loaded` unchanged if all are valid.
+/// Checks each arm that the `[compare]` table defines. Returns `loaded` unchanged if all are valid.
 fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     let (_, experiment) = &loaded;
     if let Some(compare) = &experiment.compare {

@@ -14,7 +14,10 @@
 //! - An *expectation* is a condition on metrics in the experiment file, such as a limit on p99 latency.
 //! - A *disturbance* is a cause of slowness or errors outside the service, such as a busy machine or a late load
 //!   generator. It can turn a violated claim into an unknown one.
-//! - A *reconcile*, or *sync*, is one decision of a Kubernetes HorizontalPodAutoscaler (HPA).
+//! - *Interference* is a failure of the service's surroundings, such as another process that takes its port.
+//! - A trial of a comparison is *spoiled* if its timings are invalid and it found nothing wrong.
+//! - A *reconcile*, or *sync*, is one decision of a Kubernetes HorizontalPodAutoscaler (HPA). The *live* autoscaler is
+//!   the real one that ran in a trial.
 //! - A *law* is a property of the verdict that `run/verdicts/` tests on generated runs.
 //!
 //! # Example

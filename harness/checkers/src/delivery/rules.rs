@@ -1,12 +1,10 @@
 //! What a listener is owed, and in which order.
 //!
-//! A socket is *subscribed* from the first message that it got live: a handshake or an answer may come before the server has
-//! registered it. It is *served* at a time if the server answered on it then, and again after the *patience* with no fault in
-//! between, so that all it had was passed on. A message is *accepted* once the service has acknowledged it, a listener has it, or
-//! its sender's socket was served after its pong.
-//!
-//! A socket is *owed* a message that was sent after it was subscribed, and accepted before it was last served. Where order
+//! A socket is owed a message that was sent after it was subscribed, and accepted before it was last served. Where order
 //! is promised, it is also owed one that it has got the successor of.
+//!
+//! Only a live message proves a subscription, since a handshake or an answer may come before the server has registered the
+//! socket. Only a second answer proves that the server has passed on all that it had at the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The acknowledged requests whose read-backs say nothing about them, because no check can see what they do.
 //!
-//! Such a request is *uncovered*. An example is a step that updates a field which none of the checks compares.
-//! A miss of its read-back is no lost write.
+//! An example is a step that updates a field which none of the checks compares. A miss of its read-back is no lost
+//! write.
 
 use std::collections::{BTreeMap, BTreeSet};
 

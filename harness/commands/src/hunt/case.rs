@@ -1,6 +1,6 @@
 //! Holds a case in a form that `tally hunt` can vary, shrink and write back as TOML.
 //!
-//! Repeating faults are expanded: a fault with `every` becomes one *occurrence* for each time that it fires. Times are in
+//! Repeating faults are expanded: a fault with `every` is listed once for each time that it fires. Times are in
 //! milliseconds, and those of faults count from the end of the warm-up.
 
 use std::fmt;

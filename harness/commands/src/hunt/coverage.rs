@@ -43,7 +43,7 @@ pub(super) struct Coverage {
     examined: Counts,
     /// Why the last unchecked run could not be checked.
     doubt: Option<String>,
-    /// For each program, which of its disk calls (*sites*) were hit by a fault.
+    /// For each program, which of its sites were hit by a fault.
     pub(super) sites: Vec<SiteCoverage>,
     /// Why no site could be observed.
     pub(super) unobserved: Option<String>,

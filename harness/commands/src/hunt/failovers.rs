@@ -1,7 +1,8 @@
 //! Builds runs that test a change of leader in a cluster. Times are in milliseconds.
 //!
-//! Each run has two faults from the experiment file. The *cause* hits the leader and forces an election; the *strike*
-//! hits the new leader as soon as it appears. A fault is either a stall or an *outage*, such as a kill.
+//! Each run has two faults from the experiment file. The first, `cause`, hits the leader and forces an election. The
+//! second, `strike`, hits the new leader as soon as it appears. A fault either is a stall or takes its node down, as a
+//! kill does.
 
 use tally_config::Experiment;
 use tally_core::Pick;
@@ -92,8 +93,8 @@ impl<'a> Failovers<'a> {
         // short.
         let strike = strikes[(cause_index + round / 2) % strikes.len()];
 
-        // Even rounds try long stalls, which test the old leader, and short outages, which test the new leader. Odd rounds
-        // try short stalls and long outages.
+        // Even rounds try long stalls, which test the old leader, and short downtimes, which test the new leader. Odd rounds
+        // try short stalls and long downtimes.
         let is_long = cause.fault.is_stall() == round.is_multiple_of(2);
         let case = self.case(cause, strike, is_long, seed);
         self.cases_built += 1;

@@ -1,8 +1,6 @@
 //! Tracks the faults that `tally hunt` has tried at one site, and decides which fault and which site come next.
 //!
-//! An attempt *hits* if the fault fires in a run that can be checked, and *misses* otherwise.
-//!
-//! Each site has a list of faults to try, and every hit advances to the next fault. One pass through the list is a *round*.
+//! Each site has a list of faults to try. Every hit advances to the next fault, and after the last to the first again.
 
 use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};

@@ -1,7 +1,7 @@
 //! Lists the crashes and disk errors that `tally hunt` tries at a site.
 //!
-//! A power loss can damage what was not synced in two ways. A *tear* lets only a part of the data reach the disk; the
-//! possible tears of a call are numbered from 1. *Lost names* are directory operations, such as renames, that are undone.
+//! A power loss can damage what was not synced in two ways: by a tear, or by lost names. The possible tears of a call are
+//! numbered from 1.
 
 use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};

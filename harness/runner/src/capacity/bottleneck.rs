@@ -1,8 +1,8 @@
 //! Says what was saturated when a rate no longer held.
 //!
-//! A resource is named only if it was seen to be *full*: in use for nine tenths of the time. Latency can miss its limit
-//! before that, so the failed runs are examined from the lowest rate upwards, and the first with a full resource counts.
-//! A pool or a lock cannot be seen from outside. They are what is left when nothing was full.
+//! A resource is named only if it was seen in use for nine tenths of the time. Latency can miss its limit before that,
+//! so the failed runs are examined from the lowest rate upwards, and the first with such a resource counts. A pool or a
+//! lock cannot be seen from outside. They are what is left when no resource was that busy.
 
 use tally_history::{HostLoad, Utilization};
 use tally_reports::{Bottleneck, RateRun, Resource, unit};

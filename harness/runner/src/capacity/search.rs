@@ -1,7 +1,7 @@
 //! Chooses the next rate of a capacity search from the runs so far.
 //!
 //! The search doubles or halves the rate until one rate holds and another does not, and then bisects between them. At
-//! the end it repeats the failure, and *confirms* the highest rate that held with a run twice as long.
+//! the end it repeats the failure, and runs the highest rate that held again, for twice as long.
 
 use std::ops::RangeInclusive;
 

@@ -1,7 +1,6 @@
 //! The verdict of a comparison, and whether its gates need further trials.
 //!
-//! A trial is *spoiled* if its timings are invalid, as with a late generator, and it found nothing wrong. A comparison with gates
-//! replaces such trials, so they do not count against it.
+//! A comparison with gates replaces spoiled trials, so they do not count against it.
 
 use std::path::Path;
 

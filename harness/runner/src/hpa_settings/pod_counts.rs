@@ -1,7 +1,7 @@
 //! The number of pods over time: as recorded in a trial, or as another autoscaler would have set it under the same
 //! load.
 //!
-//! The *live* autoscaler is the one that ran in the trial. An `AverageObject` holds the settings of an HPA.
+//! An `AverageObject` holds the settings of an HPA.
 
 use std::time::Duration;
 

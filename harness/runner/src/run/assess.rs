@@ -45,8 +45,8 @@ impl Judgement {
 }
 
 /// The result of trial `number`, from its files. Unless Tally was killed in it, this also stores the latency interval
-/// logs and the *promises*: what the service was held to, for a later check. `stop` is set if an expectation ended the
-/// trial early, and `interrupted` if the user did.
+/// logs and, for a later check, the promises. `stop` is set if an expectation ended the trial early, and
+/// `interrupted` if the user did.
 ///
 /// # Errors
 /// If its files cannot be read or written.

@@ -1,5 +1,4 @@
-//! Warns that a consistency test did not cover a *deposed* leader: a node that still claims to lead after another has
-//! taken over.
+//! Warns that a consistency test did not cover a node that still claims to lead after another has taken over.
 //!
 //! Such a node may serve stale reads. Clients that follow the leader's role move to its newest holder, so they do not
 //! see those reads unless `follow_deposed` is set.

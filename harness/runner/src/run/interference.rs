@@ -1,13 +1,13 @@
 //! Keeps a trial from blaming the service for a failure that its surroundings may have caused.
 //!
 //! For disk faults, a program keeps its data on a file system that Tally provides. If that gets in the program's way, or
-//! if another process takes its port while it is down, its supervisor records the *interference* among the trial's logs.
+//! if another process takes its port while it is down, its supervisor records that among the trial's logs.
 
 use tally_history::{Doubt, INTERFERENCE, Result, TrialReader};
 use tally_reports::ClaimState::{Unknown, Violated};
 use tally_reports::{Claim, ClaimSubject, ExpectationLine, Reason};
 
-/// If interference was recorded, turns violated `claims` and failed `expectations` into *cannot tell*, and returns its
+/// If interference was recorded, turns violated `claims` and failed `expectations` into unknown ones, and returns its
 /// cause and remedy. Claims about the trial itself are left as they are.
 ///
 /// # Errors

@@ -137,7 +137,7 @@ pub fn violations(check: &CheckReport) -> Vec<Violation> {
     violations
 }
 
-/// The checkers' results, in which a violation is *cannot tell* if the `claims` have excused it.
+/// The checkers' results, in which a violation becomes [`Validity::CannotTell`] if the `claims` have excused it.
 fn judged_checkers(check: &CheckReport, claims: &[Claim]) -> Vec<CheckResult> {
     let mut results = check.checkers.clone();
     // The one claim for all violations is the only one of the checkers without a name.

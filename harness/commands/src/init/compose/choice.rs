@@ -1,6 +1,4 @@
 //! Chooses which service of a Compose file receives the load, and which of its dependencies is killed.
-//!
-//! A *backing* service is a database, cache or broker. *Peers* are the nodes of one cluster.
 
 use super::service::{Role, Service};
 

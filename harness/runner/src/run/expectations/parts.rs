@@ -1,7 +1,7 @@
 //! Holds each step and endpoint to the default success rate, and each load of a plug-in. One that gets less than 1 % of
 //! the requests could otherwise fail all of them.
 //!
-//! Such a *part* may have few requests, so it misses the rate only if its errors are too many to be chance.
+//! Such a [`Part`] may have few requests, so it misses the rate only if its errors are too many to be chance.
 
 use tally_config::{Experiment, Metric, Plan, When};
 use tally_history::{DEFAULT_ERROR_BUDGET, FaultRecord, Part, Window, WindowSummary};

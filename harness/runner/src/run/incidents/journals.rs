@@ -18,7 +18,7 @@ const TELLING_LINES: usize = 4;
 /// The most starts, exits and notes of one incident.
 const MAX_PROCESS_EVENTS: usize = 16;
 const MAX_LOGS: usize = 8;
-/// A process's *last words* are this many lines, if it exits within this time.
+/// So many of a process's last lines stand out, if it exits within this time after them.
 const LAST_WORDS: usize = 2;
 const LAST_WORDS_TIME: Duration = Duration::from_secs(2);
 
@@ -27,7 +27,7 @@ const LAST_WORDS_TIME: Duration = Duration::from_secs(2);
 struct Rank {
     /// The process had written nothing like it before the trouble began.
     is_new: bool,
-    /// It is the first new line of a running process, or one of its last words. A long crash report has the cause at one
+    /// It is the first new line of a running process, or one of its `LAST_WORDS`. A long crash report has the cause at one
     /// of its ends.
     is_first_or_last: bool,
     severity: Severity,

@@ -195,7 +195,7 @@ fn verdict(report: &CheckReport) -> Exit {
     }
 }
 
-/// The results of all cases. The lists hold seeds, and a case is *clear* if its experiment is able to decide.
+/// The results of all cases. The lists hold seeds.
 #[derive(Debug, Default)]
 struct Tally {
     /// The cases that were judged failed or unsafe although that is not their true verdict.
@@ -205,8 +205,9 @@ struct Tally {
     /// The verdict is true, but its counts are not.
     miscounted: Vec<u64>,
     panicked: Vec<u64>,
-    /// The clear cases without a verdict.
+    /// The cases without a verdict, although their experiment is able to decide.
     undecided: Vec<u64>,
+    /// How many cases have an experiment that is able to decide.
     clear: usize,
     passed: usize,
     caught: usize,
