@@ -117,26 +117,14 @@ fn answers_that_the_plan_states_are_checked_again() {
     sandbox.tally(&["check", "latest"]).expect(4);
 }
 
-/// The checkers find nothing in these runs, so only the expectation keeps them from passing.
 #[test]
-fn an_expectation_that_did_not_hold_in_the_run_decides_the_check_too() {
-    for (that, code, words) in [
-        ("offered > 1000", 1, "`offered > 1000` failed in the run"),
-        (
-            "scale_up_delay < 1s",
-            3,
-            "undecided in the run: `scale_up_delay < 1s`",
-        ),
-    ] {
+fn a_clean_history_is_not_presented_as_a_run_that_passed() {
+    for (that, code) in [("offered > 1000", 1), ("offered > 0", 0)] {
         let sandbox = Sandbox::new();
         let file = sandbox.write("small.toml", &format!("{SMALL}[[expect]]\nthat = '{that}'\n"));
         sandbox.tally(&["run", &file, "--target", "sim"]).expect(code);
-        let reported = sandbox.tally(&["check", "latest"]).expect(code).out;
-        assert!(reported.contains(words), "{reported}");
-
-        std::fs::remove_file(sandbox.path("runs/small/latest/results.json")).unwrap();
-        let reported = sandbox.tally(&["check", "latest"]).expect(3).out;
-        assert!(reported.contains("met its expectations is unknown"), "{reported}");
+        let reported = sandbox.tally(&["check", "latest"]).expect(0).out;
+        assert_eq!(reported.contains("the run did not pass"), code != 0, "{reported}");
     }
 }
 

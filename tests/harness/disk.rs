@@ -222,7 +222,7 @@ expect = [{ that = "lost == 0" }]
         if exit == 3 {
             super::flow::says(&done, "the service still had the data");
         }
-        sandbox.tally(&["check", "latest"]).expect(done.code);
+        sandbox.tally(&["check", "latest"]).expect(exit);
     }
 }
 

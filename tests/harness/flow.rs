@@ -264,9 +264,9 @@ fn failed_checks_pass_up_to_their_tolerated_share() {
         ),
     ] {
         let sandbox = Sandbox::new();
-        let done = run(&sandbox, &shop(), &format!("iterations = 20\n{load}"), UNHURRIED).expect_of_run(code);
-        sandbox.tally(&["check", "latest"]).expect(done.code);
+        run(&sandbox, &shop(), &format!("iterations = 20\n{load}"), UNHURRIED).expect_of_run(code);
         if code == 0 {
+            sandbox.tally(&["check", "latest"]).expect(0);
             let page = std::fs::read_to_string(sandbox.path("runs/latest/report.html")).unwrap();
             assert!(page.contains("within the tolerated 10"));
         }

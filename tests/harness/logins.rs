@@ -169,9 +169,9 @@ fn a_denial_in_a_page_is_renewed_once_the_load_describes_it() {
         "denied = \"header('x-user') == 'nobody'\"",
     );
     let sandbox = Sandbox::new();
-    let done = run(&sandbox, &shop(page, 8), &load(denied), UNHURRIED).expect_of_run(0);
+    run(&sandbox, &shop(page, 8), &load(denied), UNHURRIED).expect_of_run(0);
     assert_eq!(expired_logins(&sandbox), 1);
-    sandbox.tally(&["check", "latest"]).expect(done.code);
+    sandbox.tally(&["check", "latest"]).expect(0);
 
     let account = |keys: &str| {
         format!("iterations = 9\n{keys}\n{LOGIN}\nrequest = 'GET /account'\ncheck = \"body contains 'your'\"")
@@ -433,8 +433,8 @@ fn only_a_check_that_tells_pages_apart_accepts_a_redirect() {
     in_turns(cases, |(keys, login, exit)| {
         let sandbox = Sandbox::new();
         let load = format!("iterations = 4\n{login}\nsteps = [{{ request = 'POST /account', {keys} }}]");
-        let done = run(&sandbox, &shop_that_states("", DENIALS[2], 0), &load, UNHURRIED).expect_of_run(exit);
-        sandbox.tally(&["check", "latest"]).expect(done.code);
+        run(&sandbox, &shop_that_states("", DENIALS[2], 0), &load, UNHURRIED).expect_of_run(exit);
+        sandbox.tally(&["check", "latest"]).expect(exit);
     });
 }
 

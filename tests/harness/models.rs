@@ -108,21 +108,6 @@ fn experiment(sandbox: &Sandbox, store: &MockServer, model: &str, operations: &s
     );
 }
 
-/// Checks the latest run, and asserts the exit `code` that its checkers alone call for. The run's verdict may be worse,
-/// since these loads need not meet the default expectation.
-#[track_caller]
-fn check_model(sandbox: &Sandbox, code: i32) -> Value {
-    let checked = sandbox.tally(&["check", "--json"]).json();
-    let safety = match code {
-        0 => "clean",
-        3 => "incomplete",
-        4 => "unsafe",
-        _ => "broken",
-    };
-    assert_eq!(checked["runs"][0]["trials"][0]["safety"], safety, "{checked}");
-    checked
-}
-
 #[test]
 fn each_model_catches_a_broken_store_and_so_does_its_export() {
     let cases = MODELS.into_iter().flat_map(|model| [(model, 0), (model, 4)]);
@@ -130,7 +115,7 @@ fn each_model_catches_a_broken_store_and_so_does_its_export() {
         let (sandbox, store) = (Sandbox::new(), Store::serve(code == 4));
         experiment(&sandbox, &store, model, operations);
         let run = sandbox.tally(&["run", "model.toml"]);
-        let checked = check_model(&sandbox, code);
+        let checked = sandbox.tally(&["check", "--json"]).expect(code).json();
         if code == 0 {
             assert_eq!(checked["runs"][0]["trials"][0]["refused"], 0, "{checked}");
         } else {
@@ -340,7 +325,7 @@ load = [{ name = 'ops', rate = '100/s', model = 'append', transaction = 'txn {{ 
     for (driver, code) in [(DRIVER.to_owned(), 0), (DRIVER.replace("list(", "("), 4)] {
         sandbox.write("driver.py", &driver);
         sandbox.tally(&["run", "driver.toml"]);
-        check_model(&sandbox, code);
+        sandbox.tally(&["check"]).expect(code);
     }
 }
 
@@ -453,7 +438,7 @@ ack = 'ack {{ value }}'
     sandbox.write("late.toml", FILE);
     sandbox.write("driver.py", DRIVER);
     sandbox.tally(&["run", "late.toml"]);
-    let checked = check_model(&sandbox, 0);
+    let checked = sandbox.tally(&["check", "--json"]).expect(0).json();
     assert_ne!(checked["runs"][0]["trials"][0]["unknown"], 0, "{checked}");
 }
 
@@ -525,7 +510,7 @@ fn a_cas_by_version_catches_a_store_that_ignores_the_version() {
         let sandbox = Sandbox::new();
         experiment(&sandbox, &store, "register", operations);
         sandbox.tally(&["run", "model.toml"]);
-        check_model(&sandbox, code);
+        sandbox.tally(&["check"]).expect(code);
     });
 }
 

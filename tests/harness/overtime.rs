@@ -110,7 +110,7 @@ fn a_service_that_recovers_after_the_load_passes_and_no_figure_counts_the_overti
     for load in [PUT, scenario] {
         let sandbox = Sandbox::new();
         let late = "500 if is_restarted and age < 1.5 else 201";
-        let code = run(&sandbox, late, load, "2s", CRASH).expect_of_run(0).code;
+        run(&sandbox, late, load, "2s", CRASH).expect_of_run(0);
 
         let (load, overtime, results) = record(&sandbox);
         assert!(overtime.iter().min() > load.iter().max());
@@ -118,7 +118,7 @@ fn a_service_that_recovers_after_the_load_passes_and_no_figure_counts_the_overti
         let offered = trial["summary"]["windows"][0]["counts"]["offered"].as_u64();
         assert_eq!(offered, Some(load.len() as u64));
         assert!(trial["faults"][0]["recovered"]["at"].as_u64() > Some(2_500_000_000));
-        sandbox.tally(&["check", "latest"]).expect(code);
+        sandbox.tally(&["check", "latest"]).expect(0);
     }
     let sandbox = Sandbox::new();
     run(&sandbox, "201", PUT, "1s", "").expect_of_run(0);

@@ -156,12 +156,12 @@ for = "3s"
 "#
     );
     sandbox.write("full.toml", &text);
-    let done = in_own_mounts("\"$0\" run -q full.toml >&2; \"$0\" check latest; cp runs/latest/check.json .")
-        .unwrap();
+    let done =
+        in_own_mounts("\"$0\" run -q full.toml >&2; \"$0\" check latest && cp runs/latest/check.json .")
+            .unwrap();
     assert!(done.status.success(), "{done:?}");
     let check: serde_json::Value =
         serde_json::from_slice(&std::fs::read(sandbox.path("check.json")).unwrap()).unwrap();
-    assert_eq!(check[0]["safety"], "clean", "{check:#}");
     let received = server
         .requests()
         .iter()

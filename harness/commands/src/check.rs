@@ -1,7 +1,6 @@
 //! `tally check RUN...`: checks stored histories again with the current checker and the options of the run.
 //!
-//! The checkers' new claims and the run's other claims, such as those on expectations, together decide the verdict. A
-//! gap in the record rules out a pass.
+//! Checking yields claims, which together decide the verdict. A gap in the record rules out a pass.
 
 mod history;
 
@@ -17,7 +16,7 @@ use tally_history::{Document, RunReader, RunStatus, describe_changes};
 use crate::global::Global;
 use tally_output::{CommandError, Exit, Output};
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
-use tally_runner::run::{Extent, check_options, excuse_interference, recheck, standing_claims, verdict};
+use tally_runner::run::{Extent, check_options, excuse_interference, recheck, verdict};
 use tally_trial::plan_of;
 
 const NAMING_HELP: &str =
@@ -101,8 +100,10 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> Result<(Exit, Va
     let mut gaps = record_gaps(run, stored_trials.len());
     let changed = run.changed().map_err(CommandError::environment)?;
     // A run that has not finished has no results, and edited ones prove nothing.
-    let is_edited = changed.iter().any(|file| file == Path::new("results.json"));
-    let results: Option<RunReport> = run.document(Document::Results).ok().filter(|_| !is_edited);
+    let mut results: Option<RunReport> = run.document(Document::Results).ok();
+    if changed.iter().any(|file| file == Path::new("results.json")) {
+        results = None;
+    }
     let mut claims = Vec::new();
     let mut trials = Vec::new();
     for trial in stored_trials {
@@ -160,9 +161,7 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> Result<(Exit, Va
         trials.push(report);
     }
     if let Some(results) = &results {
-        add_standing_claims(&mut claims, results, run, output);
-    } else if status == RunStatus::Complete {
-        gaps.push("whether it met its expectations is unknown without its own results.json".to_owned());
+        print_unchecked_claims(results, run, output);
     }
     // Every edited file is mentioned below, but only an edit to a file that the checker reads affects the verdict.
     let evidence_edits = if changed.iter().any(|file| is_evidence(file)) {
@@ -203,23 +202,15 @@ fn print_findings(report: &CheckReport, run: &RunReader, number: u32, output: &O
     }
 }
 
-/// Adds the claims of the run's `results` that the check has not made again, and prints those that did not hold.
-fn add_standing_claims(claims: &mut Vec<Claim>, results: &RunReport, run: &RunReader, output: &Output) {
-    let mut standing = standing_claims(results);
-    // Both the run and the check find a gap in the history.
-    standing.retain(|claim| !claims.contains(claim));
-    for claim in &standing {
-        let result = match (claim.state, claim.subject) {
-            (ClaimState::Held, _) => continue,
-            (ClaimState::Unknown(_), _) => "undecided in the run".to_owned(),
-            (ClaimState::Violated(_), ClaimSubject::Expectation) => {
-                format!("`{}` failed in the run", claim.name)
-            }
-            (ClaimState::Violated(_), _) => "failed in the run".to_owned(),
-        };
-        output.line(&format!("{}: {result}: {}", run.id(), claim.text));
+/// Names what else kept the run from passing, so that nobody takes a clean history for a run that passed.
+fn print_unchecked_claims(results: &RunReport, run: &RunReader, output: &Output) {
+    let unmet = |claim: &&Claim| claim.subject != ClaimSubject::Checker && claim.state != ClaimState::Held;
+    for claim in results.claims.iter().filter(unmet) {
+        let (id, text) = (run.id(), &claim.text);
+        output.line(&format!(
+            "{id}: the run did not pass, for a reason that no checker judges: {text}"
+        ));
     }
-    claims.extend(standing);
 }
 
 /// Whether the checker reads this file of a run.

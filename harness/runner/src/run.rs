@@ -47,7 +47,7 @@ pub use interference::excuse_interference;
 pub use interrupt::Interrupt;
 pub use killed::report_killed;
 pub use launcher::{Launch, Launcher};
-pub use recheck::{recheck, standing_claims};
+pub use recheck::recheck;
 pub use repeat::{seed, with_seed};
 pub use report_data::{check_line, shell_line, violations};
 pub use repro::set_flags;

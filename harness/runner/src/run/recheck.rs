@@ -2,12 +2,11 @@
 //!
 //! The history does not show that the machine was busy or that the trial was stopped early. Those facts are taken from
 //! the run's stored report, so that a second check does not blame the service for what the first one excused.
-//! So are the claims that no checker makes.
 
 use tally_checkers::CheckReport;
 use tally_reports::{Claim, ClaimState, ClaimSubject, Reason, RunReport};
 
-use super::claims::{Extent, excuse_stall, of_checkers, of_expectation, sole_stall_overrun};
+use super::claims::{Extent, excuse_stall, of_checkers, sole_stall_overrun};
 
 /// The claims that follow from `check`, the new findings for trial `number`. `stored` is the original report of the
 /// run, if there is one. Also removes the findings from `check` that the trial had no chance to settle.
@@ -34,20 +33,6 @@ pub fn recheck(
         excuse_stall(&mut claims);
     }
     claims
-}
-
-/// The claims of a `stored` report that a new check does not replace: those on expectations, faults, programs and the
-/// trials themselves. They rest on what only the run could observe, such as a busy machine, so they stand as stored.
-pub fn standing_claims(stored: &RunReport) -> Vec<Claim> {
-    // An older report has no claims, only one result for each expectation over all trials.
-    if stored.claims.is_empty() {
-        return stored.expectations.iter().map(of_expectation).collect();
-    }
-    let claims = stored.claims.iter();
-    claims
-        .filter(|claim| claim.subject != ClaimSubject::Checker)
-        .cloned()
-        .collect()
 }
 
 /// The cause outside the service, such as a busy machine, for which the original run excused a checker's finding.

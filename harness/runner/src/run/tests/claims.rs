@@ -14,7 +14,7 @@ use tally_reports::Reason::{
 use tally_reports::{Claim, ExpectationLine, Reason, RunReport};
 
 use crate::run::claims::{of_expectation, of_faults};
-use crate::run::{Extent, excuse_interference, of_checkers, recheck, standing_claims, worst};
+use crate::run::{Extent, excuse_interference, of_checkers, recheck, worst};
 
 fn states(claims: &[Claim]) -> Vec<ClaimState> {
     claims.iter().map(|claim| claim.state).collect()
@@ -313,47 +313,4 @@ fn a_later_check_excuses_a_stall_only_on_a_busy_machine_and_as_the_only_violatio
             "{excuse:?}, {stall_overrun:?}, {violations}"
         );
     }
-}
-
-#[test]
-fn a_later_check_keeps_every_claim_but_those_of_the_checkers() {
-    for (subject, state, stands) in [
-        (Expectation, Violated(Missed), true),
-        (Expectation, Unknown(NoData), true),
-        (Program, Violated(Exited), true),
-        (
-            tally_reports::ClaimSubject::Fault,
-            Unknown(FaultUnconfirmed),
-            true,
-        ),
-        (Trial, Unknown(GeneratorLate), true),
-        (Checker, Violated(Broken), false),
-    ] {
-        let standing = standing_claims(&stored(Claim::new(subject, state, "")));
-        assert_eq!(
-            states(&standing),
-            Vec::from_iter(stands.then_some(state)),
-            "{subject:?}"
-        );
-    }
-}
-
-#[test]
-fn a_later_check_keeps_the_expectations_of_a_report_without_claims() {
-    let line = |held| ExpectationLine {
-        text: "goodput > 5".into(),
-        when: "measure".into(),
-        held,
-        shown: String::new(),
-        reason: NoData,
-    };
-    let report = RunReport {
-        claims: Vec::new(),
-        expectations: [Some(true), Some(false), None].map(line).into(),
-        ..stored(Claim::new(Trial, Held, ""))
-    };
-    assert_eq!(
-        states(&standing_claims(&report)),
-        [Held, Violated(Missed), Unknown(NoData)]
-    );
 }
