@@ -12,7 +12,6 @@ use crate::run_report::{RunReport, SIMULATED, TrialReport};
 pub struct ComparedRun {
     /// The name that selected it, or its path; for display.
     pub id: String,
-    /// Its seed.
     pub seed: u64,
     /// Fingerprint of its plan: runs of the same plan had the same requests at the same times.
     pub plan: String,
@@ -57,7 +56,6 @@ pub struct ComparedTrial<'a> {
 /// An arm with those of its trials whose timings are compared.
 #[derive(Clone, Debug)]
 pub struct ArmTrials<'a> {
-    /// The arm.
     pub arm: &'a Arm,
     /// Its valid trials that every other arm has a partner for.
     pub trials: Vec<ComparedTrial<'a>>,

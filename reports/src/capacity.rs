@@ -66,7 +66,6 @@ pub enum Resource {
     CpuLimit,
     /// The memory limit of a container or pod.
     Memory,
-    /// The disk.
     Disk,
     /// Tally.
     Generator,

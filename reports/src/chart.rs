@@ -171,7 +171,6 @@ pub(crate) struct Drawing {
     readout: Option<Readout>,
 }
 
-/// An entry of a legend.
 #[derive(Debug, Serialize)]
 pub struct LegendEntry {
     class: String,
@@ -180,7 +179,6 @@ pub struct LegendEntry {
 }
 
 impl LegendEntry {
-    /// The entry for a line.
     pub fn line(style: Style, text: &str) -> Self {
         Self {
             class: style.stroke_class(),

@@ -57,7 +57,6 @@ pub struct Comparison {
 pub struct ComparisonVerdict {
     /// Its word: `PASS`.
     pub word: String,
-    /// Its exit code.
     pub exit_code: u8,
 }
 
@@ -112,12 +111,10 @@ pub struct ArmResult {
 /// One trial that is compared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrialLine {
-    /// Its run.
     pub run: String,
     /// The page of that run, as a link from the folder of the comparison; none if it was not written to a folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
-    /// Its seed.
     pub seed: u64,
     /// The fingerprint of its schedule of requests.
     pub plan: String,
@@ -160,7 +157,6 @@ pub struct ExpectationResults {
 /// An expectation in one run of an arm. With `--against` each run is one trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpectationOutcome {
-    /// The run.
     pub run: String,
     /// Whether it held; none if it could not be evaluated.
     pub held: Option<bool>,

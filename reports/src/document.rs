@@ -173,7 +173,6 @@ impl Document {
         self.blocks.push(Block::Lead(text.into()));
     }
 
-    /// A paragraph.
     pub fn paragraph(&mut self, text: impl Into<Text>) {
         self.blocks.push(Block::Paragraph(text.into()));
     }

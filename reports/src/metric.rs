@@ -19,13 +19,11 @@ const MIN_PAIRS: usize = 6;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {
-    /// Nanoseconds.
     Nanoseconds,
     /// Pods or worker sets, times seconds.
     SetSeconds,
     /// A share from 0 to 1.
     Share,
-    /// Bytes.
     Bytes,
     /// A plain count.
     Count,
@@ -254,7 +252,6 @@ pub struct MetricResult {
     pub key: String,
     /// `p99 latency`.
     pub name: String,
-    /// Its unit.
     pub unit: Unit,
     /// Which way is better.
     pub lower_is_better: bool,

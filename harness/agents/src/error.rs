@@ -59,7 +59,6 @@ pub enum AgentError {
     /// The assignment names a part of the plan that does not exist.
     #[error("there is no agent {index} of {of}")]
     NoSuchShare {
-        /// The agent's index.
         index: u32,
         /// The number of agents.
         of: u32,

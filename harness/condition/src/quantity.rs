@@ -110,7 +110,6 @@ pub enum Quantity {
     Share(f64),
     /// Seconds.
     Time(f64),
-    /// Bytes.
     Bytes(f64),
 }
 

@@ -10,7 +10,6 @@ pub type ComposeReader = fn(&Path) -> Result<Vec<ComposeService>, Invalid>;
 /// A service of a Compose file that keeps running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ComposeService {
-    /// Its name.
     pub name: String,
     /// How many containers it has.
     pub replicas: usize,

@@ -28,13 +28,11 @@ pub struct Entry {
 pub struct Node {
     /// Where it is.
     pub place: Place,
-    /// The value.
     pub value: Value,
 }
 
 /// A TOML value.
 #[derive(Clone, Debug)]
-#[allow(missing_docs, reason = "the types of TOML")]
 pub enum Value {
     /// A string. `start` is its position in the file if it is written there without escapes.
     Text {

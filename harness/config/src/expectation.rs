@@ -69,12 +69,7 @@ pub struct Comparison {
 #[serde(rename_all = "lowercase")]
 pub enum Term {
     /// A constant in its base unit: seconds, bytes, shares from 0 to 1.
-    Constant {
-        /// The value.
-        value: f64,
-        /// The term's unit.
-        unit: Unit,
-    },
+    Constant { value: f64, unit: Unit },
     /// Something measured.
     Metric(MetricRef),
     /// `left sign right`.
@@ -91,7 +86,6 @@ pub enum Term {
 }
 
 impl Term {
-    /// The term's unit.
     pub fn unit(&self) -> Unit {
         match self {
             Self::Constant { unit, .. } | Self::Arithmetic { unit, .. } => *unit,

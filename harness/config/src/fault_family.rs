@@ -17,7 +17,6 @@ use crate::service::{Program, Service};
 
 /// A kind of fault, or several that share their keys and their action.
 pub trait FaultFamily: FaultAction + Serialize + DeserializeOwned {
-    /// Its kinds.
     const KINDS: &[KindInfo];
     /// Its keys, which are refused for the kinds of other families.
     const KEYS: &[Key] = &[];
@@ -34,7 +33,6 @@ pub trait FaultFamily: FaultAction + Serialize + DeserializeOwned {
 #[derive(Clone, Copy, Debug)]
 pub struct FaultTable<'a> {
     pub(crate) table: &'a Reader,
-    /// Its kind.
     pub kind: KindInfo,
     /// Its victims, unless they are invalid.
     pub selector: Option<&'a Selector>,

@@ -23,7 +23,6 @@ pub enum Access {
     Share,
     /// Runs it; it is a command that the user wrote.
     Run,
-    /// Creates it.
     Create,
     /// Gives the trial a copy of it.
     Copy,

@@ -249,7 +249,6 @@ pub const fn required(name: &'static str, kind: Kind, help: &'static str) -> Key
 
 /// The type and range of a value.
 #[derive(Clone, Copy, Debug)]
-#[allow(missing_docs, reason = "the fields are explained with their variants")]
 pub enum Kind {
     /// Any string.
     Text,

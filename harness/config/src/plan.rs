@@ -44,7 +44,6 @@ pub struct Plan {
 /// A load of a plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedLoad {
-    /// Its name.
     pub name: String,
     /// The arrival pattern of its requests.
     pub pattern: Pattern,

@@ -55,7 +55,6 @@ pub enum Environment {
     Kubernetes,
 }
 
-/// A kind of target.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TargetKind {
     /// The key of `[target]` that chooses it.

@@ -75,7 +75,6 @@ pub trait Generator: std::fmt::Debug + Send {
 /// What the experiment says about a load.
 #[derive(Clone, Debug)]
 pub struct Workload {
-    /// Its name.
     pub name: String,
     /// The operations that it can send.
     pub operations: Vec<Offered>,

@@ -249,12 +249,10 @@ impl History {
         }
     }
 
-    /// Its model.
     pub const fn model(&self) -> AnyModel {
         self.model
     }
 
-    /// Its operations.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }

@@ -63,9 +63,7 @@ pub trait Injector<F: ?Sized>: Send + Sync {
 pub struct Capabilities<'a> {
     /// Process control.
     pub processes: Option<Arc<dyn Injector<ProcessFault> + 'a>>,
-    /// The network.
     pub network: Option<Arc<dyn Injector<NetworkFault> + 'a>>,
-    /// Disks.
     pub disk: Option<Arc<dyn Injector<DiskFault> + 'a>>,
     /// Kubernetes pods.
     pub pods: Option<Arc<dyn Injector<PodFault> + 'a>>,

@@ -19,7 +19,6 @@ pub struct KindInfo {
     pub name: &'static str,
     /// Its name in the fault log and in `resolved.json`.
     pub stored_name: &'static str,
-    /// The capability that it needs.
     pub needs: Capability,
     /// Whether it ends or suspends a process.
     pub stops_process: bool,

@@ -150,7 +150,6 @@ const fn is_zero(share: &u32) -> bool {
 /// The direction of the affected traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Direction {
-    /// Both directions.
     #[default]
     #[serde(rename = "both")]
     Both,

@@ -61,7 +61,6 @@ pub struct Aftermath {
 /// What a power loss did to one file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLoss {
-    /// The node.
     pub node: String,
     /// The path within its data directory.
     pub path: String,
@@ -74,7 +73,6 @@ pub struct FileLoss {
 /// The disk calls that led up to one crash of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashTrace {
-    /// The node.
     pub node: String,
     /// Its last calls, oldest first, each with a text that says whether it was durable.
     pub calls: Vec<(String, String)>,
@@ -109,7 +107,6 @@ impl CrashTrace {
 /// The shutdown of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shutdown {
-    /// The node.
     pub node: String,
     /// When it was asked to stop.
     pub signalled: TrialTime,

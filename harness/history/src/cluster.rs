@@ -63,7 +63,6 @@ pub struct Link {
 /// What happened to the roles of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSummary {
-    /// Its nodes.
     pub nodes: Vec<String>,
     /// Who had which role, by program, role and time.
     pub roles: Vec<RolePeriod>,

@@ -36,11 +36,9 @@ pub struct ArmTrial {
     pub arm: usize,
     /// The number of its pair, from 1.
     pub pair: u32,
-    /// The seed.
     pub seed: u64,
     /// The run directory, relative to the comparison's; none if it could not be created.
     pub run: Option<PathBuf>,
-    /// The trial's exit code.
     pub exit_code: u8,
 }
 
@@ -88,7 +86,6 @@ pub struct ComparisonStart<'a> {
     pub experiment: &'a [u8],
     /// Trials of each arm.
     pub pairs: u32,
-    /// The arms.
     pub arms: &'a [ArmRecord],
 }
 
@@ -154,7 +151,6 @@ impl ComparisonWriter {
         })
     }
 
-    /// The comparison's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -248,7 +244,6 @@ impl ComparisonReader {
         Ok(Some(Self { directory, record }))
     }
 
-    /// The comparison's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

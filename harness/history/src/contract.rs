@@ -64,7 +64,6 @@ impl Contract {
 /// The promises about one load.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadContract {
-    /// Its name.
     pub name: String,
     /// The names of its steps, or of the operations of its model; empty if it has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -161,7 +160,6 @@ pub struct Tolerance {
 /// A check with `when = "after"`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadBackContract {
-    /// Its name.
     pub name: String,
     /// Whether a write that appears late is a failure.
     pub read_your_writes: bool,

@@ -7,7 +7,6 @@ use crate::op::Cause;
 /// How many requests failed for one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailureCount {
-    /// The cause.
     pub cause: Cause,
     /// The HTTP status, the gRPC code or the name of the check; empty for other causes.
     #[serde(default, skip_serializing_if = "String::is_empty")]

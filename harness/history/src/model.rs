@@ -24,7 +24,6 @@ pub fn doubtful_replies(load: u16) -> String {
 /// The promise about a load with a model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModelContract {
-    /// The model.
     #[serde(flatten)]
     pub model: AnyModel,
     /// The longest that an operation can take.

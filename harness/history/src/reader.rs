@@ -46,7 +46,6 @@ impl RunReader {
         Ok(Self { directory, record })
     }
 
-    /// The run directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

@@ -106,7 +106,6 @@ pub enum Document {
 }
 
 impl Document {
-    /// The file's name.
     pub const fn file_name(self) -> &'static str {
         match self {
             Self::Check => "check.json",
@@ -190,7 +189,6 @@ impl RunWriter {
         self
     }
 
-    /// The run directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

@@ -32,7 +32,6 @@ pub struct Code(u8);
 /// The status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// Of HTTP.
     Http(u16),
     /// Of a gRPC call.
     Grpc(Code),

@@ -55,7 +55,6 @@ pub struct Quantiles {
     pub count: u64,
     /// The shortest.
     pub min: u64,
-    /// The mean.
     pub mean: f64,
     /// Half are at most this.
     pub p50: u64,
@@ -243,7 +242,6 @@ pub struct Second {
 pub struct WindowSummary {
     /// `always`, `steady`, `before`, `during`, `after`, `before:NAME`, `during:NAME`, `after:NAME`.
     pub name: String,
-    /// Its spans.
     pub spans: Vec<Window>,
     /// Its length, excluding any time after the end of the load.
     #[serde(with = "crate::time::nanoseconds")]
@@ -336,7 +334,6 @@ pub struct Summary {
     /// For each second, the requests that ended in an error in it. Empty without errors, and in older summaries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors_seen: Vec<u64>,
-    /// The faults.
     pub faults: Vec<FaultTimes>,
     /// For a service under faults: the evidence behind the recovery times of its faults and failovers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -14,7 +14,6 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 pub struct TrialTime(pub u64);
 
 impl TrialTime {
-    /// The start of the trial.
     pub const START: Self = Self(0);
     /// The time of something that does not happen, such as the end of a fault that is still in effect.
     pub const NEVER: Self = Self(u64::MAX);

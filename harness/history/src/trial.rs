@@ -71,7 +71,6 @@ impl TrialWriter {
         Ok(writer)
     }
 
-    /// The trial's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
@@ -224,7 +223,6 @@ impl TrialReader {
         write_json(&self.directory, PROMISES, promises)
     }
 
-    /// The trial's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

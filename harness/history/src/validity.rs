@@ -80,7 +80,6 @@ pub fn has_enough_samples(count: u64, share: f64) -> bool {
 /// The source of a trial's random numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Draw {
-    /// Its seed.
     pub seed: u64,
     /// Fingerprint of its plan.
     pub plan: String,

@@ -60,7 +60,6 @@ impl Window {
         gaps(self, &merged(others))
     }
 
-    /// Its length.
     pub const fn length(self) -> Duration {
         self.to.since(self.from)
     }

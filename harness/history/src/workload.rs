@@ -66,7 +66,6 @@ pub enum WorkloadFact {
         wanted: u32,
         /// Existing, ready or not.
         there: u32,
-        /// Ready.
         ready: u32,
     },
     /// Its autoscaler, when its spec is new or has changed.
@@ -93,7 +92,6 @@ pub enum WorkloadFact {
         age: Option<Duration>,
         /// `currentMetrics`, as the server has them.
         metrics: Value,
-        /// Its conditions.
         conditions: Vec<HpaCondition>,
     },
     /// A pod of the workload, when it has changed.
@@ -104,10 +102,7 @@ pub enum WorkloadFact {
         uid: String,
     },
     /// A pod that is gone.
-    Gone {
-        /// Its uid.
-        uid: String,
-    },
+    Gone { uid: String },
 }
 
 /// The condition type that says why the user's scaling program, which replaces the autoscaler, made no decision.
@@ -136,7 +131,6 @@ impl HpaCondition {
 /// A pod's progress through its life cycle.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodState {
-    /// Its name.
     pub name: String,
     /// Its Kubernetes uid. Unlike the name, it is never reused.
     pub uid: String,

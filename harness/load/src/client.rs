@@ -27,7 +27,6 @@ const DRIVER_START_TIMEOUT: Duration = Duration::from_secs(20);
 /// The client side of a service during one trial.
 #[derive(Debug)]
 pub struct ServiceClient<'a> {
-    /// The trial.
     pub trial: &'a Trial<'a>,
     /// The service, as the experiment describes it.
     pub service: Service,

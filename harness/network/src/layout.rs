@@ -11,7 +11,6 @@ pub(crate) const FIRST_EPHEMERAL: u16 = 32_768;
 /// One node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Host {
-    /// Its host name.
     pub name: String,
     /// Its address. Those of all nodes are in one /24.
     pub address: Ipv4Addr,

@@ -66,7 +66,6 @@ impl LeftOut {
 
 /// Why an operation is left out. Text from the description in it is short and on one line.
 #[derive(Clone, Debug, Error, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "each message describes its variant")]
 pub enum Reason {
     #[error("not chosen")]
     NotChosen,
@@ -110,7 +109,6 @@ pub enum Reason {
 
 /// Why a reference is not followed.
 #[derive(Clone, Debug, Error, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "each message describes its variant")]
 pub enum Unreadable {
     #[error("points to nothing")]
     Missing,

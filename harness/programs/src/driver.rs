@@ -17,7 +17,6 @@ const SEARCHED_TAIL_BYTES: usize = 128;
 /// How often the driver of one instance has exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DriverExits {
-    /// The first exit.
     pub first: Crash,
     /// The total number of exits.
     pub count: u32,

@@ -38,9 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// What is done to a program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Kills it.
     Kill,
-    /// Pauses it.
     Pause,
     /// Limits its memory to this many bytes.
     Memory(u64),

@@ -7,7 +7,6 @@ use std::time::Duration;
 /// Which direction is affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Direction {
-    /// Both directions.
     #[default]
     Both,
     /// From the client to the program.

@@ -206,7 +206,6 @@ impl Check {
         found
     }
 
-    /// The names in it.
     pub fn names(&self) -> Vec<Name> {
         self.root.names().into_iter().map(|(name, _)| name).collect()
     }

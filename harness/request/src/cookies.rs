@@ -14,7 +14,6 @@ use url::Url;
 const MAX_COOKIES: usize = 180;
 const MAX_BYTES: usize = 8_192;
 
-/// A cookie jar.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct CookieJar {
     /// The oldest first.

@@ -72,7 +72,6 @@ pub struct ConnectionOptions {
     pub insecure: bool,
     /// Speak HTTP/2.
     pub http2: bool,
-    /// Follow redirects.
     pub follows_redirects: bool,
     /// File of CA certificates.
     pub ca_file: Option<String>,

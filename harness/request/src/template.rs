@@ -240,7 +240,6 @@ impl Template {
         &self.text
     }
 
-    /// The names in it.
     pub fn names(&self) -> impl Iterator<Item = &Name> {
         self.located_names().map(|(name, _)| name)
     }

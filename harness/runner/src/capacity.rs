@@ -48,7 +48,6 @@ pub struct RateSearch<'a> {
 /// What one run of a search is to be.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Attempt {
-    /// Its rate.
     pub rate: u64,
     /// Whether it is measured for twice as long.
     pub is_long: bool,

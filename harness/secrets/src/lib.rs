@@ -80,7 +80,6 @@ pub struct Secret {
     /// The environment variable that holds it, followed by `| piece N` if it holds more.
     /// For a `typed` secret, the name that replaces it in the stored experiment.
     pub variable: String,
-    /// The value.
     pub value: String,
     /// Whether it is written in the experiment or on the command line.
     pub typed: bool,

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HoldKind {
-    /// Kills it.
     Kill,
     /// Asks it to shut down.
     Stop,
@@ -22,7 +21,6 @@ pub enum HoldKind {
     Memory,
     /// Makes its disk fail.
     Disk,
-    /// Pauses it.
     Pause,
     /// Makes it answer wrongly.
     Corrupt,
@@ -48,7 +46,6 @@ impl HoldKind {
 pub struct Hold<V> {
     /// The fault's name.
     pub fault: String,
-    /// Its victim.
     pub victim: V,
     /// What it does.
     pub kind: HoldKind,

@@ -12,7 +12,6 @@ const AUTOSCALING_VERSIONS: [&str; 2] = ["v2", "v2beta2"];
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeInfo {
-    /// Its name.
     pub name: String,
     /// Its address inside the cluster's network.
     pub address: Option<String>,

@@ -15,7 +15,6 @@ pub enum Error {
     Call {
         /// What was tried, with the object's name.
         call: String,
-        /// The reason.
         reason: String,
         /// The HTTP status; none without a response.
         code: Option<u16>,

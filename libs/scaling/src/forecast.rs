@@ -8,7 +8,6 @@ const MIN_SERVICE_SECONDS: f64 = 1e-5;
 /// How long a task takes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ServiceTime {
-    /// The mean.
     pub mean: Duration,
     /// The squared coefficient of variation.
     pub variation: f64,

@@ -13,7 +13,6 @@ pub enum SignalError {
     /// The newest reading is too old.
     #[error("the depth is {} ms old, older than {} ms", age.as_millis(), limit.as_millis())]
     StaleReading {
-        /// Its age.
         age: Duration,
         /// The age that it may have.
         limit: Duration,

@@ -12,7 +12,6 @@ use rustix::process::{Pid, Signal, kill_process};
 /// A snapshot of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Process {
-    /// The process id.
     pub id: u32,
     /// The id of its parent.
     pub parent: u32,
@@ -29,7 +28,6 @@ pub struct Process {
 /// A snapshot of one thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thread {
-    /// The thread id.
     pub id: u32,
     /// The kernel's state letter: `R` is running or runnable, `D` in uninterruptible sleep.
     pub state: char,

@@ -69,7 +69,6 @@ impl Metric {
         }
     }
 
-    /// Its unit.
     pub(crate) const fn unit(self) -> &'static str {
         match self {
             Self::Throughput => "/s",

@@ -54,7 +54,6 @@ pub fn values(lines: &[Line]) -> impl Iterator<Item = f64> {
 /// A mark on a chart.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark {
-    /// Its style.
     pub style: Style,
     /// Its value on the x axis, usually seconds.
     pub at: f64,

@@ -16,7 +16,6 @@ pub enum Style {
     Grid,
     /// One of seven series, distinguished by colour and dashes.
     Series(u8),
-    /// A limit.
     Limit,
     /// A fault's window, in one of the style's patterns.
     Band(u8),

@@ -28,7 +28,6 @@ pub(super) const FORMAT: Format = Format {
 /// One experiment that was run, or should have been, or one arm of it.
 #[derive(Clone, Copy, Debug)]
 pub struct JunitSuite<'a> {
-    /// Its name.
     pub name: &'a str,
     /// The word of its verdict: `PASS`.
     pub verdict: &'a str,
@@ -36,7 +35,6 @@ pub struct JunitSuite<'a> {
     pub passed: bool,
     /// How long it took.
     pub seconds: f64,
-    /// Its results.
     pub results: JunitFound<'a>,
 }
 
@@ -45,7 +43,6 @@ pub struct JunitSuite<'a> {
 pub enum JunitFound<'a> {
     /// Nothing was recorded.
     Nothing,
-    /// A run.
     Run(&'a RunReport),
     /// An arm of a comparison, by its index.
     Arm(&'a Comparison, usize),

@@ -14,7 +14,6 @@ pub enum Error {
     /// A program could not be started.
     #[error("cannot run {program}: {source}")]
     Program {
-        /// The program.
         program: String,
         /// The cause.
         source: io::Error,
@@ -84,7 +83,6 @@ impl Cluster {
         &self.gateway
     }
 
-    /// Its kubeconfig.
     pub fn kubeconfig(&self) -> PathBuf {
         config(self.folder.path())
     }

@@ -10,7 +10,6 @@ use super::File;
 pub(crate) struct Rule {
     /// What is demanded.
     pub(crate) name: &'static str,
-    /// The reason for the rule.
     pub(crate) reason: &'static str,
     /// Every place where a file violates it.
     pub(crate) violations: fn(&File) -> Vec<String>,
@@ -25,6 +24,12 @@ pub(crate) const RULES: &[Rule] = &[
         reason: "who opens a file should know after one line whether to read on: begin with `//!`",
         violations: without_idea,
         planted: ("platform/logic/model/src/x.rs", "use std::fmt;\n"),
+    },
+    Rule {
+        name: "a term is defined on its crate's front page",
+        reason: "a second definition drifts from the first: move it to `lib.rs`, or say what happens without a term",
+        violations: terms_off_the_front_page,
+        planted: ("harness/load/src/x.rs", "//! A *~lane* sends.\n"),
     },
     Rule {
         name: "nothing is left for later",
@@ -110,6 +115,16 @@ fn without_idea(file: &File) -> Vec<String> {
     } else {
         Vec::new()
     }
+}
+
+/// Comments introduce a term in italics.
+fn terms_off_the_front_page(file: &File) -> Vec<String> {
+    static TERM: LazyLock<Regex> =
+        LazyLock::new(|| Regex::new(r"^\s*//.*[ (]\*[a-zA-Z][a-zA-Z -]*\*([ ,.:;)s]|$)").unwrap());
+    if !file.is_rust() || file.path.ends_with("/lib.rs") || file.path.ends_with("/main.rs") {
+        return Vec::new();
+    }
+    places(file, &["*"], |(_, line)| TERM.is_match(line))
 }
 
 fn left_for_later(file: &File) -> Vec<String> {

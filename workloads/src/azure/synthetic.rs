@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 use crate::Stream;
 
-/// Minutes of a day.
 const MINUTES_PER_DAY: u64 = 1_440;
 
 /// Which percentiles the columns after `Maximum` are.

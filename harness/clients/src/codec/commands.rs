@@ -75,7 +75,6 @@ pub(super) fn push_string(text: &[u8], out: &mut Vec<u8>) {
 pub struct Login {
     /// The user name.
     pub username: Option<String>,
-    /// Its password.
     pub password: Option<String>,
     /// The name or number of the database.
     pub database: Option<String>,

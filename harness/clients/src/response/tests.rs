@@ -36,7 +36,6 @@ fn headers_are_found_in_any_case() {
     assert_eq!(response.body().unwrap(), b"hi");
 }
 
-/// A body is the same however it was sent.
 #[test]
 fn a_body_is_the_same_however_it_was_sent() {
     let text = b"{\"key\": 17} ".repeat(40);

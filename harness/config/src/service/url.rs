@@ -23,7 +23,6 @@ pub struct Url {
     pub secure: bool,
     /// A name or an address, without brackets.
     pub host: String,
-    /// The port.
     pub port: u16,
     /// Path and query, beginning with `/`.
     pub path: String,

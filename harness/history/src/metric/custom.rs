@@ -14,7 +14,6 @@ pub enum Custom {
     Numbers,
     /// The results of conditions on the duration of a response.
     Timed,
-    /// Durations.
     Durations,
     /// Numbers from the service's Prometheus endpoint, which belong to no request.
     Scraped,

@@ -13,7 +13,6 @@ pub struct Gate {
     pub load: Option<String>,
     /// The function of the metric.
     pub function: Function,
-    /// The metric.
     pub metric: Metric,
     /// Whether a difference above the limit fails, rather than one below it.
     pub fails_above: bool,

@@ -7,7 +7,6 @@ use crate::time::TrialTime;
 /// What a request of a sender or a listener records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Messages {
-    /// The message that it sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent: Option<u32>,
     /// The socket that it opened or used.

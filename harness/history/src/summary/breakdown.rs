@@ -31,7 +31,6 @@ pub struct Breakdown {
     /// The connections and rows of each load; empty in older summaries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub carriers: Vec<Carriers>,
-    /// The custom metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<CustomSummary>,
     /// The checks of responses.

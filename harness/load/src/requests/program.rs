@@ -38,7 +38,6 @@ pub(crate) enum Instruction {
 
 #[derive(Debug)]
 pub(crate) struct Loop {
-    /// The steps in it.
     pub(crate) steps: Range<usize>,
     pub(crate) repeat: Option<Repeat>,
     /// The loop variable, and the list whose elements it takes.

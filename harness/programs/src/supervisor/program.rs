@@ -42,10 +42,12 @@ const BURST_BYTES: usize = 32 << 10;
 /// The desired state of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Goal {
-    /// It runs.
     Run,
     /// All its processes are stopped until `until`; `is_reported` is set once that was reported.
-    Pause { until: Instant, is_reported: bool },
+    Pause {
+        until: Instant,
+        is_reported: bool,
+    },
     /// Asked to shut down; `Down` follows.
     Stop(Stopping),
     /// Ended by `cause`, and restarted at `until`; `is_reported` is set once its end was reported.
@@ -55,11 +57,15 @@ enum Goal {
         is_reported: bool,
     },
     /// It exited by itself, and its restart policy starts it again at `until`.
-    Restart { until: Instant },
+    Restart {
+        until: Instant,
+    },
     /// The program exited by itself or could not be started, so there is no desired state.
     Exited,
     /// Shutting down; the program has until `until` to exit by itself.
-    End { until: Instant },
+    End {
+        until: Instant,
+    },
 }
 
 struct Supervisor {

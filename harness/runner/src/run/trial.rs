@@ -32,7 +32,6 @@ pub(super) struct TrialRun<'a> {
 }
 
 impl TrialRun<'_> {
-    /// Runs the trial and judges it.
     pub(super) fn run_and_judge(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);

@@ -5,9 +5,7 @@ use std::time::Duration;
 /// Rules for both directions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Behavior {
-    /// Rules for scaling up.
     pub up: ScalingRules,
-    /// Rules for scaling down.
     pub down: ScalingRules,
 }
 

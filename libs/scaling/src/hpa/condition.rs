@@ -34,10 +34,6 @@ impl fmt::Display for ConditionType {
 
 /// The reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(
-    missing_docs,
-    reason = "the names are those of Kubernetes and say what they mean"
-)]
 pub enum Reason {
     SucceededGetScale,
     FailedGetScale,

@@ -9,7 +9,6 @@ use super::{Behavior, Change, Compat, History, Reason, ScalingRules, Select, Spe
 /// A number of replicas and what bounded it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limited {
-    /// Replicas.
     pub replicas: i32,
     /// The limit that applied; `DesiredWithinRange` if none did.
     pub reason: Reason,

@@ -101,7 +101,6 @@ impl Overlays {
 /// Where written pages are.
 #[derive(Debug, Default)]
 enum Pages {
-    /// In the file.
     #[default]
     File,
     /// Some are held back, at least until this instant.

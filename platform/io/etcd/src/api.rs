@@ -1,7 +1,6 @@
 //! etcd's gRPC interface, generated from `proto/etcd.proto`.
 
 #![allow(
-    missing_docs,
     unreachable_pub,
     missing_debug_implementations,
     unused_imports,

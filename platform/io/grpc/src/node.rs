@@ -25,7 +25,6 @@ const FAULT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node's identity.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// Its node id.
     pub node: NodeId,
     /// Distinguishes it from earlier members with the same id.
     pub incarnation: u32,

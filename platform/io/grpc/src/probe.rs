@@ -20,7 +20,6 @@ const MAX_CHANNELS: usize = 1_024;
 /// The identity that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
-    /// Its node id.
     pub node: NodeId,
     /// Distinguishes it from earlier members with the same id.
     pub incarnation: u32,

@@ -39,7 +39,6 @@ pub enum Metric {
     },
     /// A metric of `external.metrics.k8s.io`, divided by the number of pods.
     External {
-        /// Its name.
         name: String,
         /// Labels that select the series.
         labels: BTreeMap<String, String>,
@@ -51,7 +50,6 @@ pub enum Metric {
 /// One autoscaler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Autoscaler {
-    /// Its name.
     pub name: String,
     /// What the Deployment computes, for its label.
     pub operation: Layer,
@@ -167,7 +165,6 @@ pub struct ConditionSummary {
 /// What an autoscaler last decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AutoscalerSummary {
-    /// Its name.
     pub name: String,
     /// What the Deployment it scales computes: `add`.
     pub operation: Option<String>,
@@ -179,7 +176,6 @@ pub struct AutoscalerSummary {
     pub spec: Value,
     /// Its `currentMetrics`, as the server has them; null before its first sync.
     pub metrics: Value,
-    /// Its conditions.
     pub conditions: Vec<ConditionSummary>,
     /// When it last changed the number of pods, as the server writes it.
     pub last_scale_time: Option<String>,

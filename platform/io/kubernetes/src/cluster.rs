@@ -38,7 +38,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(15);
 /// Settings for the created pods and services.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Their namespace.
     pub namespace: String,
     /// The pod template.
     pub template: Template,

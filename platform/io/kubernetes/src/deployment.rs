@@ -10,7 +10,6 @@ use crate::labels::OPERATION;
 /// A summary of one Deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeploymentSummary {
-    /// Its name.
     pub name: String,
     /// What its pods compute: `add`.
     pub operation: Option<String>,

@@ -8,9 +8,7 @@ use crate::labels::{COMPONENT, NODE, OPERATION};
 /// A summary of one pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodSummary {
-    /// Its name.
     pub name: String,
-    /// Its namespace.
     pub namespace: String,
     /// Never reused, unlike the name.
     pub uid: String,

@@ -18,9 +18,7 @@ const WATCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The interfaces ("ports") through which state machines reach external services.
 pub struct Ports<Q, M, C> {
-    /// Queues.
     pub queue: Arc<Q>,
-    /// Metadata.
     pub metadata: Arc<M>,
     /// Queues and metadata together, if one service provides both.
     pub atomic_put_send: Option<Arc<dyn AtomicPutSend>>,

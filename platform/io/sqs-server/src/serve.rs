@@ -35,7 +35,6 @@ pub enum Error {
     /// An address cannot be listened on.
     #[error("cannot listen on {address}: {source}; choose another address, or port 0 for any")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The cause.
         source: std::io::Error,

@@ -26,7 +26,6 @@ pub use error::Error;
 
 /// Generated from `proto/services.proto`.
 #[allow(
-    missing_docs,
     unreachable_pub,
     missing_debug_implementations,
     unused_imports,
@@ -43,7 +42,6 @@ pub mod services {
 
 /// Generated from `proto/packet.proto`.
 #[allow(
-    missing_docs,
     unreachable_pub,
     missing_debug_implementations,
     unused_qualifications,

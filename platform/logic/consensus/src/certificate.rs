@@ -45,7 +45,6 @@ pub struct Certificate {
     pub sequence: u64,
     /// Index of the leader that collected; [`NO_COLLECTOR`] in `pbft`, whose replies go to the client directly.
     pub leader: u8,
-    /// Digest of the job.
     pub job: Digest,
     /// The certified outcome.
     pub outcome: Outcome,

@@ -19,7 +19,6 @@ pub struct MemberIdentity {
     pub node: NodeId,
     /// Distinguishes it from the members that it replaced.
     pub incarnation: u32,
-    /// Its keys.
     pub keys: Keys,
     /// The platform's configuration.
     pub config: PlatformConfig,
@@ -40,7 +39,6 @@ impl MemberIdentity {
 pub struct Outgoing {
     /// The receiver.
     pub to: NodeId,
-    /// The message.
     pub message: Message,
 }
 

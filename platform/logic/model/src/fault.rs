@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Instant, NodeId};
 
-/// Type of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultType {

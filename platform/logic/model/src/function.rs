@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Instant, ParseIdError, RequestId};
 
-/// Bytes of a module.
 pub const MAX_MODULE_BYTES: usize = 16 << 20;
 /// Bytes of all arguments of a call, with a newline between them.
 pub const MAX_INPUT_BYTES: usize = 16 << 10;
@@ -173,7 +172,6 @@ pub struct Function {
 pub struct LogEntry {
     /// When its request was answered.
     pub at: Instant,
-    /// That request.
     pub request: RequestId,
     /// Its standard error, and the cause of its failure.
     pub text: String,

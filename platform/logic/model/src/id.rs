@@ -86,7 +86,6 @@ text_serde!(TaskId);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct SetId {
-    /// Its layer.
     pub layer: Layer,
     /// Distinguishes sets of the same layer.
     pub number: u32,

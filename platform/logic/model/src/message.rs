@@ -9,7 +9,6 @@ use crate::{Instant, Operation, Outcome, RequestId, SetId, TaskId};
 /// An accepted request on its way to the scheduler.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestMessage {
-    /// Its id.
     pub id: RequestId,
     /// The text as the client sent it.
     pub expression: String,

@@ -13,7 +13,6 @@ use crate::{Job, Layer, Operation, PlatformConfig, Pools, Timing};
 pub struct ResourceRequests {
     /// CPU in millicores. It is the pod's weight on a busy node, but it also limits how many pods fit there.
     pub cpu_millis: u32,
-    /// Memory in MiB.
     pub memory_mib: u32,
 }
 

@@ -31,7 +31,6 @@ pub struct Depth {
 /// A value and the version that compare-and-put refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Versioned {
-    /// The value.
     pub value: String,
     /// At least 1, and greater than that of every earlier write to the store. Keys that were created concurrently may share one.
     pub version: u64,
@@ -60,9 +59,7 @@ pub enum Put {
 /// A key to write, and the message to send if the key did not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The key.
     pub key: String,
-    /// Its value.
     pub value: String,
     /// Where the message goes.
     pub queue: QueueName,
@@ -73,7 +70,6 @@ pub struct Entry {
 /// One change seen by a watch; `None` means deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The key.
     pub key: String,
     /// Its newest value.
     pub value: Option<Versioned>,

@@ -40,7 +40,6 @@ pub struct Member {
     pub public_key: String,
 }
 
-/// The state of a set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SetState {
@@ -65,7 +64,6 @@ pub struct SetRecord {
     /// first. None while the set starts, and in `pbft` from the loss of its quorum until all members are up again.
     #[serde(default)]
     pub founded: Option<Epoch>,
-    /// Its state.
     pub state: SetState,
     /// Index of the leading replica. In `collect` it is drawn from the seed and the epoch (the report's randomised
     /// election). In `pbft` it is the primary that f+1 replicas last reported to the worker.

@@ -42,7 +42,6 @@ pub enum Event {
     Probed {
         /// The member that was probed.
         node: NodeId,
-        /// Its incarnation.
         incarnation: u32,
         /// Whether it reported itself healthy in time.
         ok: bool,
@@ -51,7 +50,6 @@ pub enum Event {
     Silent {
         /// The member that was probed.
         node: NodeId,
-        /// Its incarnation.
         incarnation: u32,
     },
     /// A stream to this node broke: it may be dead.
@@ -70,7 +68,6 @@ pub enum Command {
     Probe {
         /// The member to probe.
         node: NodeId,
-        /// Its incarnation.
         incarnation: u32,
         /// Host and port of its gRPC server.
         address: String,

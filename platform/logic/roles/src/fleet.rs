@@ -50,7 +50,6 @@ pub enum Event {
     Described {
         /// The member that was asked.
         node: NodeId,
-        /// Its incarnation.
         incarnation: u32,
         /// The address that was called.
         address: String,
@@ -68,7 +67,6 @@ pub enum Command {
     Describe {
         /// The member to ask.
         node: NodeId,
-        /// Its incarnation.
         incarnation: u32,
         /// Host and port of its gRPC server.
         address: String,

@@ -60,14 +60,12 @@ const OVERSIZE_ONE_IN: u64 = 8;
 /// One in this many messages is followed by a replayed one.
 const REPLAY_ONE_IN: u64 = 3;
 
-/// A packet as it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SentPacket {
     /// The claimed sender.
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// The packet.
     pub packet: Packet,
     /// How late it is, in milliseconds.
     pub delay_millis: u32,

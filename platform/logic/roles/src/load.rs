@@ -44,7 +44,6 @@ pub struct Totals {
 /// The times of one answered task.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TaskTimes {
-    /// Its service time.
     pub(crate) service: Duration,
     /// Its waiting time; at most `response`.
     pub(crate) waiting: Duration,

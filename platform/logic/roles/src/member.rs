@@ -32,7 +32,6 @@ pub enum MemberEvent {
     Packet {
         /// The sender, according to the transport.
         from: NodeId,
-        /// The packet.
         packet: Packet,
     },
     /// Answer wrongly from now on, or correctly again; for experiments.
@@ -63,7 +62,6 @@ pub enum MemberCommand {
     Send {
         /// The receiver.
         to: NodeId,
-        /// The packet.
         packet: Packet,
     },
     /// Use the CPU for a time, then send [`MemberEvent::SpinDone`]. A worker has at most one at a time.

@@ -79,7 +79,6 @@ pub enum PortCommand {
     List {
         /// See [`Token`].
         token: Token,
-        /// The prefix.
         prefix: String,
         /// The most keys to return.
         limit: usize,
@@ -90,7 +89,6 @@ pub enum PortCommand {
         token: Token,
         /// Which key.
         key: String,
-        /// Its value.
         value: String,
         /// The precondition of the write.
         when: Precondition,
@@ -115,16 +113,10 @@ pub enum PortCommand {
     },
     /// Watch all keys with a prefix forever; answered by [`PortEvent::Changed`] again and again, all existing keys first. The
     /// driver reopens a lost watch, after which all existing keys come again (deletions that were missed come as `None`).
-    Watch {
-        /// The prefix.
-        prefix: String,
-    },
+    Watch { prefix: String },
     /// Watch the keys with a prefix from now on, without listing them; answered by [`PortEvent::Changed`] again and again. An
     /// empty list means that earlier changes may be missing. One comes first, and another whenever the watch lost its place.
-    Follow {
-        /// The prefix.
-        prefix: String,
-    },
+    Follow { prefix: String },
     /// Create a pod; answered by [`PortEvent::PodCreated`].
     CreatePod(PodSpec),
     /// Delete a pod by name; answered by [`PortEvent::PodDeleted`].

@@ -90,7 +90,6 @@ const _: () = assert!(
 /// Pause after a port failed.
 const PORT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The scheduler.
 #[derive(Debug)]
 pub struct Scheduler {
     config: PlatformConfig,

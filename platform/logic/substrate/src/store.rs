@@ -40,7 +40,6 @@ impl Key {
     }
 }
 
-/// The store.
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     entries: BTreeMap<Key, Versioned>,

@@ -28,13 +28,10 @@ const MIN_SEEDS_PER_EVENT: u64 = 10;
 /// What to run.
 #[derive(Clone, Debug)]
 pub(crate) struct Swarm {
-    /// The first seed.
     pub first_seed: u64,
     /// How many, from there on.
     pub seed_count: u64,
-    /// Time limit for the swarm.
     pub time_limit: Option<Duration>,
-    /// Threads.
     pub threads: usize,
     /// Each seed picks one of these protocols.
     pub protocols: Vec<Protocol>,

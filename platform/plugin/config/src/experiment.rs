@@ -37,7 +37,6 @@ pub struct FunctionOptions {
 /// An environment variable of a function.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Variable {
-    /// Its name.
     pub name: String,
     /// Its value, which may name variables of Tally's own environment. It is never stored, so a stored experiment has none.
     #[serde(skip)]

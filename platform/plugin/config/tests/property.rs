@@ -71,7 +71,6 @@ proptest! {
         }
     }
 
-    /// Arbitrary overrides never panic.
     #[test]
     fn arbitrary_overrides_never_panic(key in "[a-z0-9.-]{0,30}", value in ".{0,20}") {
         let _ = parse_with(format().templates()[0].1, &[(key, value)], format());

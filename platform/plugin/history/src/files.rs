@@ -125,7 +125,6 @@ impl PlatformWriter for TrialWriter {
 /// The platform's methods of a [`TrialReader`]. Each fails if its file is damaged; a missing file counts as empty.
 #[expect(clippy::missing_errors_doc, reason = "stated once, on the trait")]
 pub trait PlatformReader {
-    /// The path of the certificates.
     fn certificates_path(&self) -> PathBuf;
     /// The platform's observations.
     fn events(&self) -> Result<(Vec<Observation>, Tail)>;

@@ -32,7 +32,6 @@ pub enum HpaFact {
     Server(String),
     /// An autoscaler, when it is new or its spec has changed.
     Object {
-        /// Its name.
         name: String,
         /// The layer it scales.
         operation: Layer,
@@ -43,7 +42,6 @@ pub enum HpaFact {
     Answer {
         /// The layer asked for.
         operation: Layer,
-        /// The metric.
         metric: String,
         /// The value; none if the adapter had none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,7 +49,6 @@ pub enum HpaFact {
     },
     /// The status of an autoscaler, when it has changed.
     Status {
-        /// Its name.
         name: String,
         /// `desiredReplicas`.
         desired: u32,
@@ -59,7 +56,6 @@ pub enum HpaFact {
         current: u32,
         /// `currentMetrics`, as the server has them; null before the first reconcile.
         metrics: Value,
-        /// Its conditions.
         conditions: Vec<HpaCondition>,
         /// `lastScaleTime`, as the server writes it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,7 +63,6 @@ pub enum HpaFact {
     },
     /// A Deployment, when it has changed.
     Deployment {
-        /// Its name.
         name: String,
         /// Desired pods.
         wanted: u32,

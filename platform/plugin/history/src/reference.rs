@@ -25,7 +25,6 @@ const STACK_CAPACITY: usize = 16;
 /// One operation of an expression, as it must have been computed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReferenceTask {
-    /// The operation.
     pub operation: Operation,
     /// Left operand; a failed one means that the task is never run.
     pub left: Outcome,

@@ -17,7 +17,6 @@ pub use report::{policies_html, policies_text};
 /// What a policy did with one seed of a case.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PolicyRun {
-    /// The seed.
     pub seed: u64,
     /// The combined scores of all layers that had tasks.
     pub scores: Scores,

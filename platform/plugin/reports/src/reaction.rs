@@ -90,7 +90,6 @@ pub struct Reached {
     pub count: usize,
     /// The minimum.
     pub first: f64,
-    /// The median.
     pub median: f64,
     /// The maximum.
     pub last: f64,

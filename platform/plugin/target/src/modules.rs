@@ -45,7 +45,6 @@ pub enum FunctionError {
     /// A variable has an invalid name or exceeds a limit.
     #[error("function `{function}`: {source}")]
     Variable {
-        /// The function.
         function: String,
         /// The cause.
         source: Cause,
@@ -56,7 +55,6 @@ pub enum FunctionError {
          let the function read it from its environment, or send it in an HTTP `request`"
     )]
     SecretInExpression {
-        /// The load.
         load: String,
         /// The variable whose value is secret.
         variable: String,

@@ -26,7 +26,6 @@ pub struct MemoryUsage {
     pub control_plane: u64,
     /// The current resident bytes of the largest worker or replica.
     pub largest_member: u64,
-    /// The control plane's peak.
     pub control_plane_peak: u64,
     /// The highest memory use of any worker or replica that is running now.
     pub member_peak: u64,

@@ -56,7 +56,6 @@ pub enum Sets {
 pub struct Options {
     /// A context of the kubeconfig.
     pub context: String,
-    /// The platform.
     pub platform: PlatformConfig,
     /// Its name, which selects its keys in etcd. Its gateway deletes those of every other name.
     pub name: String,
@@ -118,7 +117,6 @@ impl Platform {
         })
     }
 
-    /// The gateway.
     pub const fn gateway(&self) -> SocketAddr {
         self.http
     }

@@ -38,7 +38,6 @@ impl std::fmt::Debug for Secret {
 pub struct SupervisorConfig {
     /// Where the platform keeps its files; the folder exists, and is empty or left by an earlier run of this platform.
     pub data: PathBuf,
-    /// The platform.
     pub platform: PlatformConfig,
     /// Where the gateway listens; port 0 for any.
     pub http: SocketAddr,
@@ -54,7 +53,6 @@ pub struct SupervisorConfig {
 pub struct ControlPlaneConfig {
     /// See [`SupervisorConfig::data`].
     pub data: PathBuf,
-    /// The platform.
     pub platform: PlatformConfig,
     /// Where the gateway listens; fixed after the first start, so that clients find it again.
     pub http: SocketAddr,
@@ -80,7 +78,6 @@ pub struct ControlPlaneConfig {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PodConfig {
-    /// The platform.
     pub platform: PlatformConfig,
     /// See [`ControlPlaneConfig::cluster`].
     pub cluster: String,
@@ -94,7 +91,6 @@ pub struct PodConfig {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
-    /// Its node id.
     pub node: NodeId,
     /// Distinguishes it from earlier members with the same node id.
     pub incarnation: u32,

@@ -48,7 +48,6 @@ pub enum InjectError {
 /// A pod, and how its process ended if it did.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodStatus {
-    /// The pod.
     pub pod: Pod,
     /// How its process ended, such as `signal 9` or `exit code 1`; empty while it runs.
     pub exit_reason: String,

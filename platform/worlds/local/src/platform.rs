@@ -28,7 +28,6 @@ const ANY_LOOPBACK_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCAL
 pub struct Options {
     /// The data directory; created if missing. Existing data is reused if protocol, suite and set size match.
     pub data: PathBuf,
-    /// The platform.
     pub platform: PlatformConfig,
     /// Where the gateway listens; none for any port of loopback.
     pub http: Option<SocketAddr>,

@@ -45,7 +45,6 @@ pub(crate) struct FleetConfig {
 /// The settings of one pod.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Config {
-    /// The platform.
     pub platform: PlatformConfig,
     /// Its name: 16 bytes that are part of everything signed.
     pub platform_id: [u8; 16],

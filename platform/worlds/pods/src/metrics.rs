@@ -31,7 +31,6 @@ const DEPTH_METRIC: &str = "tally_layer_depth";
 const RATE_METRIC: &str = "tally_layer_rate";
 /// The window over which rates are averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
-/// Names in the certificate.
 const CERTIFICATE_NAMES: [&str; 2] = ["metrics.tally-system.svc", "metrics"];
 /// Capacity of the channel for enqueue hints.
 const HINT_CAPACITY: usize = 1_024;

@@ -40,9 +40,7 @@ impl<C: Cluster> World for Pods<C> {
 /// Queues and metadata, connected.
 #[derive(Clone, Debug)]
 pub(crate) struct Stores {
-    /// Queues.
     pub queue: Arc<Sqs>,
-    /// Metadata.
     pub metadata: Arc<Recording<Etcd>>,
     /// The same store, for leases and maintenance.
     pub etcd: Etcd,

@@ -17,9 +17,7 @@ use crate::{Error, LayerDepths, spawn_critical};
 
 /// The port implementations of a world.
 pub trait World: Send + Sync + 'static {
-    /// Its queues.
     type Queue: Queue;
-    /// Its metadata.
     type Metadata: MetadataStore;
     /// Its pods and services.
     type Cluster: Cluster;
@@ -30,11 +28,9 @@ pub type Observer = Arc<dyn Fn(&Observation) + Send + Sync>;
 
 /// What every role needs to run.
 pub struct RoleContext<W: World> {
-    /// The platform.
     pub platform: PlatformConfig,
     /// The cluster id, which is part of every signed message.
     pub cluster: [u8; 16],
-    /// The ports.
     pub ports: Ports<W::Queue, W::Metadata, W::Cluster>,
     /// The depths that the scheduler last reported; see [`RoleContext::layer_depth`].
     pub depths: Arc<LayerDepths>,

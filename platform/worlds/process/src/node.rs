@@ -34,11 +34,9 @@ const EVENT_CAPACITY: usize = 4_096;
 
 /// The settings of a node.
 pub struct Settings {
-    /// Its node id.
     pub node: NodeId,
     /// Distinguishes it from earlier members with the same node id.
     pub incarnation: u32,
-    /// The platform.
     pub platform: PlatformConfig,
     /// See [`crate::RoleContext::cluster`].
     pub cluster: [u8; 16],

@@ -15,7 +15,6 @@ pub(crate) struct Sent<'a> {
     pub(crate) from: NodeId,
     /// The receiving node.
     pub(crate) to: NodeId,
-    /// The packet.
     pub(crate) packet: &'a Packet,
     /// Packets sent in this second, up to this one.
     pub(crate) packets_this_second: u32,
@@ -40,7 +39,6 @@ pub(crate) trait Invariant: std::fmt::Debug + Send {
         Ok(())
     }
 
-    /// A pod is gone.
     fn on_pod_gone(&mut self, _pod: PodIndex) {}
 
     /// A set record is written.
@@ -54,7 +52,6 @@ pub(crate) trait Invariant: std::fmt::Debug + Send {
     /// The leader lock of a set is acquired or released.
     fn on_lock_changed(&mut self, _set: SetId, _holder: Option<&str>) {}
 
-    /// A set is deleted.
     fn on_set_deleted(&mut self, _set: SetId) {}
 
     /// A request has finished, from its client's point of view.

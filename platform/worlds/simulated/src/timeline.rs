@@ -102,7 +102,6 @@ pub struct Request {
     pub attempts: u32,
     /// The submitted expression.
     pub expression: String,
-    /// Its answer.
     pub answer: Option<Arc<AnswerMessage>>,
 }
 

@@ -6,7 +6,6 @@ use tally_simulated::swarm::{SwarmCase, run};
 
 use crate::attacks::oracle;
 
-/// No seed violates an invariant.
 #[test]
 fn no_seed_violates_an_invariant() {
     let mut failures = Vec::new();

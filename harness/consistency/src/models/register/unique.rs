@@ -18,9 +18,7 @@ const INITIAL_GROUP: usize = 0;
 /// What an access does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A read.
     Read,
-    /// A write.
     Write,
 }
 

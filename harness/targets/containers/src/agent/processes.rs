@@ -89,7 +89,6 @@ impl<'a> Container<'a> {
         Self { id, kind_node: None }
     }
 
-    /// The id of its first process.
     pub fn first_process_id(self) -> io::Result<u32> {
         Ok(processes_of(self.id).first().ok_or_else(no_process_error)?.id)
     }

@@ -289,7 +289,6 @@ fn parse_exit(state: &Value) -> Option<Exit> {
     })
 }
 
-/// A container of a project.
 fn parse_project_container(inspected: &Value) -> Option<Container> {
     let label = |name: &str| inspected["Config"]["Labels"][format!("com.docker.compose.{name}")].as_str();
     let id = inspected["Id"].as_str()?;

@@ -50,7 +50,6 @@ pub(super) enum VoteStatus {
     New,
     /// The same vote again.
     Repeated,
-    /// A different vote.
     Different,
 }
 

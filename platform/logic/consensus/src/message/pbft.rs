@@ -81,7 +81,6 @@ pub struct Reconfig {
 pub struct PrePrepare {
     /// The sequence number assigned to the batch.
     pub sequence: u64,
-    /// The batch.
     pub batch: Batch,
     /// The primary's signature.
     pub signature: Signature,

@@ -5,7 +5,6 @@
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
-    missing_docs,
     unreachable_pub,
     reason = "a test world: what goes wrong in it is a failed test"
 )]

@@ -24,7 +24,6 @@ pub const UNREADY_KEY: &str = "unready/member";
 pub struct Unready {
     /// The member.
     pub node: NodeId,
-    /// Its incarnation.
     pub incarnation: u32,
 }
 

@@ -77,7 +77,6 @@ pub enum GatewayCommand {
     Respond {
         /// The call to answer.
         call: CallId,
-        /// The response.
         response: Response,
     },
     /// Publish a stored answer on the event streams. At least once per answer: after a restart it is published again if its
@@ -96,10 +95,7 @@ pub enum GatewayCommand {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
     /// The request is durable and will have exactly one outcome.
-    Accepted {
-        /// Its id.
-        id: RequestId,
-    },
+    Accepted { id: RequestId },
     /// The outcome.
     Answered {
         /// The stored answer.

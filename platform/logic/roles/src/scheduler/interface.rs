@@ -26,7 +26,6 @@ pub enum Event {
     ModuleGone(Version),
     /// The modules that the members of a set are still compiling have changed.
     Compiling {
-        /// The set.
         set: SetId,
         /// All such modules.
         versions: Vec<Version>,
@@ -45,7 +44,6 @@ pub enum Command {
     Port(PortCommand),
     /// Notify the transport where a node is, or that it is gone.
     Route {
-        /// The node.
         node: NodeId,
         /// Host and port.
         address: Option<String>,
@@ -59,14 +57,12 @@ pub enum Command {
     },
     /// Notify the autoscaler that tasks have arrived at a layer, so that every enqueue triggers a depth poll.
     Enqueued {
-        /// The layer.
         layer: Layer,
         /// The number of tasks.
         count: u64,
     },
     /// The depth of a layer has changed. Not issued if tasks are queued, because the queue then has the depth.
     Depth {
-        /// The layer.
         layer: Layer,
         /// Its tasks that wait, and those that are at a set.
         depth: Depth,

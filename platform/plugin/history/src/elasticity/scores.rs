@@ -15,7 +15,6 @@ pub struct LayerTrace {
     pub existing: StepCurve,
     /// The desired number of sets.
     pub desired: StepCurve,
-    /// The interval that is scored.
     pub scored_interval: (u64, u64),
 }
 

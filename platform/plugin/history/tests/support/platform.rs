@@ -19,7 +19,6 @@ const SIZE: u8 = 4;
 /// The kind of certificate to make: valid, or with one defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CertificateKind {
-    /// A valid certificate.
     Valid,
     /// A valid certificate from before the last change of members.
     EarlierEpoch,

@@ -53,7 +53,6 @@ pub enum DeployError {
     Switch {
         /// Its name.
         variable: &'static str,
-        /// Its value.
         value: String,
     },
     /// An arm with Deployments is to run with the highly available overlay.

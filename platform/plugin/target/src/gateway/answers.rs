@@ -33,7 +33,6 @@ pub struct Answer {
 /// An event of the answer stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamEvent {
-    /// An answer.
     Answer(Answer),
     /// Nothing was received between these times (nanoseconds since the start): read outstanding requests again.
     Lost {

@@ -14,7 +14,6 @@ pub(super) const SAFETY_PHASE: Duration = Duration::from_secs(6);
 /// The platform, load and faults of one seed.
 #[derive(Clone, Debug)]
 pub struct SwarmCase {
-    /// The seed.
     pub seed: u64,
     /// The platform.
     pub config: PlatformConfig,

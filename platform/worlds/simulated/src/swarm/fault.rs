@@ -48,7 +48,6 @@ pub enum FaultKind {
     Clock(Clock, i32),
 }
 
-/// A clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clock {
     /// The clock of a running pod, selected by this random number.

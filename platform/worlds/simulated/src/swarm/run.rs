@@ -37,7 +37,6 @@ const REQUESTS_SALT: u64 = 0x7a11;
 /// The result of a seed.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// The seed.
     pub seed: u64,
     /// The property that was violated, if any.
     pub violation: Option<Violation>,
