@@ -21,7 +21,8 @@ const MAX_CONCURRENT_CALLS: usize = 128;
 const GROUP_COMMIT_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
     full_batch: 16,
-    delays_a_client: true,
+    // Its record and its answer.
+    waits_per_request: 2,
 };
 
 /// Collects concurrent writes into batches. The result for each write is the revision at which it was applied, if it was.
