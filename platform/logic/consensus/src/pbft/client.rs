@@ -47,6 +47,9 @@ pub struct Client {
     reported_leader: Option<(Epoch, u8)>,
     /// The view assumed until f+1 replicas have reported theirs. A new epoch keeps the primary if it is still a member.
     assumed_view: u32,
+    /// True from joining a set that was founded earlier until the first answer. Any replica may be the primary then, and one
+    /// that lags an epoch behind relays nothing, so requests go to all.
+    is_view_unknown: bool,
     reply_monitor: ReplyMonitor,
     /// Decides when an unanswered request is broadcast to all replicas.
     patience: Patience,
@@ -73,6 +76,7 @@ impl Client {
             broken_connections: BrokenConnections::default(),
             reported_leader: None,
             assumed_view: 0,
+            is_view_unknown: false,
             reply_monitor: ReplyMonitor::new(timeout),
             early_messages: EarlyMessages::default(),
             refused: Refusals::new(),
@@ -101,7 +105,7 @@ impl Client {
             self.last_timestamp += 1;
             let flight = self.sign_request(&membership, now, slot, self.last_timestamp, items);
             let leader = primary(&membership, self.view(&membership));
-            if !self.has_primary || self.broken_connections.contains(leader) {
+            if !self.has_primary || self.is_view_unknown || self.broken_connections.contains(leader) {
                 broadcast(&membership, &flight.request, out);
             } else {
                 out.push(send_event(&membership, leader, &flight.request));
@@ -220,6 +224,7 @@ impl Client {
         let Some(completed) = flight.certify(membership) else {
             return Ok(());
         };
+        self.is_view_unknown = false;
         self.patience.observe(now.since(flight.sent_at));
         self.pacing.on_answered(now.since(flight.sent_at));
         let members = membership.size();
@@ -303,6 +308,9 @@ impl crate::Client for Client {
         let leader = continued.map_or(0, |current| primary(current, self.view(current)));
         let is_leader_replaced = continued.is_some_and(|current| !current.keeps_replica(&next, leader));
         let epoch = next.epoch();
+        if continued.is_none() {
+            self.is_view_unknown = next.founding_epoch() != Some(epoch);
+        }
         let next = Arc::new(next);
         let same_epoch = current.is_some_and(|current| current.epoch() == epoch);
 

@@ -20,6 +20,7 @@ mod digests;
 mod epoch_end;
 mod epochs;
 mod fields;
+mod first_request;
 mod forgeries;
 mod samples;
 mod slots;
