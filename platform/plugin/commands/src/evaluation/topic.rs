@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tally_config::Experiment;
 use tally_model::sync_phase;
+use tally_platform_cluster::timing_for_pods;
 use tally_platform_config::PlatformExperiment as _;
 use tally_platform_reports::{FurtherWait, OtherBaseline, Venue};
 use tally_runner::comparison::{Arm, ComparisonPlan};
@@ -154,6 +155,10 @@ impl Topic {
                     // tuned and released without it.
                     changes.push(change("platform.start_delay", "2s"));
                 }
+                if matches!(self.question, Question::Repair | Question::Masking) {
+                    // A wait that ends with a timer must be as long as on a cluster.
+                    changes.extend(timeouts_of_pods(&base_experiment));
+                }
             }
 
             let pairs = (0..trials.unwrap_or(self.default_trials)).map(|pair| {
@@ -204,6 +209,16 @@ impl Topic {
             },
         )
     }
+}
+
+/// The changes that a cluster makes to the timeouts of `experiment`.
+fn timeouts_of_pods(experiment: &Experiment) -> Vec<(String, String)> {
+    let platform = experiment.platform();
+    let (_, timeouts) = timing_for_pods(platform.timing, &platform.stated_timeouts);
+    timeouts
+        .into_iter()
+        .map(|(key, timeout)| change(&format!("platform.{key}"), format!("{}ms", timeout.as_millis())))
+        .collect()
 }
 
 fn change(key: &str, value: impl std::fmt::Display) -> (String, String) {

@@ -55,7 +55,7 @@ pub(super) const CHECKED: Topic = Topic {
     modelled_arms: Some(Arms {
         all: &[("plain pods", &[]), TWO_SETS, PBFT_AND_SPARE],
         description: "There is no model of the kubelet: the platform replaces the baseline's pods too, and diverts their \
-            tasks once a probe is 125 ms late.",
+            tasks once a probe is 250 ms late.",
     }),
     default_trials: TRIALS,
     metric_keys: &[
@@ -104,10 +104,22 @@ pub(super) const CAPACITY: Topic = Topic {
 #[cfg(test)]
 mod tests {
     use tally_model::Scaler;
+    use tally_platform_cluster::timing_for_pods;
     use tally_platform_config::PlatformExperiment as _;
     use tally_platform_reports::Venue;
 
     use super::*;
+
+    #[test]
+    fn the_simulation_has_the_timeouts_of_a_cluster() {
+        let [simulated, on_cluster] =
+            [Venue::Simulation, Venue::Cluster].map(|venue| CHECKED.plan(venue, Some(1)).unwrap());
+        for (simulated, on_cluster) in simulated.experiments.iter().zip(&on_cluster.experiments) {
+            let platform = on_cluster[0].platform();
+            let (timing, _) = timing_for_pods(platform.timing, &platform.stated_timeouts);
+            assert_eq!(simulated[0].platform().timing, timing);
+        }
+    }
 
     #[test]
     fn every_arm_has_six_pods() {
