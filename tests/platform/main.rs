@@ -17,6 +17,7 @@ mod program;
 
 mod calibration;
 mod chaos;
+mod claims;
 mod drain;
 mod function_experiments;
 mod functions;
