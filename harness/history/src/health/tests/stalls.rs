@@ -83,7 +83,7 @@ fn a_short_outage_does_not_hide_a_stall() {
 fn a_stall_shows_although_the_last_successes_share_its_slot() {
     let mut user = load(0, 2, held(2_004..5_000));
     user.retain(|request| !(2_005..5_002).contains(&in_ms(request.due)));
-    assert_eq!(times(&fault_under(&[user])), (Some(4_998), 4_998));
+    assert_eq!(times(&fault_under(&[user])), (Some(4_998), 5_000));
 }
 
 #[test]

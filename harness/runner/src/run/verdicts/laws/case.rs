@@ -73,7 +73,7 @@ pub(super) enum Expects {
     Default,
     /// `time_to_recover < 8s`.
     Recovery,
-    /// `time_to_recover < 2s`, and `p99(latency) < 60s`.
+    /// `time_to_recover < 2s`, and `max(latency) < 60s`.
     RecoveryAndLatency,
     /// `p90(latency) < 500ms && success_rate >= 95%`, outside the faults.
     Latency,

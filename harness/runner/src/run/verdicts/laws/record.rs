@@ -48,7 +48,7 @@ impl Case {
             Expects::Default => "",
             Expects::Recovery => "[[expect]]\nthat = 'time_to_recover < 8s'\n",
             Expects::RecoveryAndLatency => {
-                "[[expect]]\nthat = 'time_to_recover < 2s && p99(latency) < 60s'\n"
+                "[[expect]]\nthat = 'time_to_recover < 2s && max(latency) < 60s'\n"
             }
             Expects::Latency => {
                 "[[expect]]\nthat = 'p90(latency) < 500ms && success_rate >= 95%'\nwhen = 'steady'\nload = 'work'\n"
