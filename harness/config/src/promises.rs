@@ -130,18 +130,19 @@ impl Experiment {
 /// stricter expectation is still checked separately.
 fn loosen_limits(promises: &mut LoadPromises, expectation: &Expectation) {
     // A limit that applies only before or during a fault, or to one status, does not say when a load has recovered.
-    let covers_recovery =
-        !matches!(expectation.when, When::Before | When::During(_)) && expectation.selection.status.is_none();
+    // But one on latency during a fault says how slow the service may be under it.
+    let outlasts_baseline = expectation.when != When::Before && expectation.selection.status.is_none();
+    let covers_recovery = outlasts_baseline && !matches!(expectation.when, When::During(_));
     for limit in expectation.condition.limits() {
         match limit {
             // Only the user can allow an outage that is small beside a long run, so a default states no budget.
             Limit::Errors(share) if covers_recovery && !expectation.is_default => {
                 promises.error_budget = Some(promises.error_budget.map_or(share, |other| other.max(share)));
             }
-            Limit::Latency { nanos, .. } => {
+            Limit::Latency { nanos, .. } if outlasts_baseline => {
                 promises.latency = promises.latency.max(Some(Duration::from_nanos(nanos)));
             }
-            Limit::Errors(_) | Limit::Recovery(_) => {}
+            Limit::Errors(_) | Limit::Latency { .. } | Limit::Recovery(_) => {}
         }
     }
 }

@@ -42,7 +42,7 @@ pub struct LoadPromises {
     /// Replaces `max_routine_errors` for each step, if a step has a limit or a `tolerate` of its own. Otherwise empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub max_step_errors: Vec<f64>,
-    /// The highest limit on latency that an expectation states.
+    /// The highest limit on latency that an expectation states, unless only for the time before the faults.
     #[serde(default, with = "crate::time::nanoseconds::option")]
     pub latency: Option<Duration>,
     /// Whether users wait for each response before they send again.

@@ -8,12 +8,17 @@ use std::time::Duration;
 use super::{JudgedGroup, Period, SETTLING_TIME};
 use crate::time::TrialTime;
 
+/// Fewer requests that wait together may each be one of the slow responses that a service has anyway.
+const MIN_WAITING: u32 = 3;
+
 /// The time between two successes of a group, in which a request waited for longer than usual.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stall {
     previous_success: TrialTime,
     waiting_since: TrialTime,
     next_success: TrialTime,
+    /// Whether at least [`MIN_WAITING`] requests waited in it.
+    is_shared: bool,
 }
 
 /// For how long a group was stalled. The history shows that only as an interval.
@@ -51,10 +56,21 @@ impl JudgedGroup<'_> {
                     .is_some()
                 {}
                 let waiting_since = unanswered.peek()?.last_served.max(previous_success);
-                (next_success.since(waiting_since) > self.standard.max_usual_wait).then_some(Stall {
-                    previous_success,
-                    waiting_since,
-                    next_success,
+                (next_success.since(waiting_since) > self.standard.max_usual_wait).then(|| {
+                    let earlier = unanswered
+                        .clone()
+                        .take_while(|slot| slot.first_sent < next_success);
+                    let mut waiting = earlier.filter(|slot| slot.last_arrival >= next_success);
+                    let mut count = 0;
+                    Stall {
+                        previous_success,
+                        waiting_since,
+                        next_success,
+                        is_shared: waiting.any(|slot| {
+                            count += slot.delayed;
+                            count >= MIN_WAITING
+                        }),
+                    }
                 })
             });
         stalls.collect()
@@ -80,12 +96,15 @@ impl JudgedGroup<'_> {
                     possible: wait,
                 };
             }
-            // A sparse load has long silences anyway, and a single slow response in one may be chance.
-            let is_proven = standard
+            let is_unusual = standard
                 .longest_baseline_silence
                 .is_some_and(|routine| silence > 2 * routine);
             StallLength {
-                proven: if is_proven { wait } else { Duration::ZERO },
+                proven: if is_unusual && stall.is_shared {
+                    wait
+                } else {
+                    Duration::ZERO
+                },
                 possible: silence,
             }
         });

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::MAX_NOISE_DURATION;
 use super::reads::Reads;
 use crate::contract::Contract;
 use crate::history::Line;
@@ -78,6 +79,8 @@ impl Request {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slot {
     pub(super) served: u32,
+    /// Those of the successes that took longer than a busy machine explains.
+    pub(super) delayed: u32,
     pub(super) failed: u32,
     pub(super) cut_off: u32,
     /// Whether one of the failures is certainly the service's.
@@ -112,6 +115,7 @@ impl Slot {
         match fate {
             Fate::Served => {
                 self.served += 1;
+                self.delayed += u32::from(end.since(sent) > MAX_NOISE_DURATION);
                 self.last_served = self.last_served.max(sent);
                 self.shortest_latency = self.shortest_latency.min(end.since(sent));
                 self.first_arrival = self.first_arrival.min(end);

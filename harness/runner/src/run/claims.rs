@@ -131,7 +131,7 @@ pub(super) fn of_expectation(line: &ExpectationLine) -> Claim {
                 ),
                 Reason::NoRecovery => (
                     "is undecided",
-                    "check whether the service is still failing, or raise the rate for a more precise time",
+                    "check whether the service is still failing, or raise `rate` or `users` for a more precise time",
                 ),
                 Reason::Stalled => (
                     "is undecided",

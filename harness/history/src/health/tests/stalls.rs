@@ -36,7 +36,7 @@ fn successes_before_a_fault_takes_hold_are_no_recovery() {
         (10, 2_000..5_000, (Some(5_002), 5_002)),
         // Between a success and the next request, the service may have been up or down.
         (500, 2_001..5_000, (Some(4_502), 5_000)),
-        // The longest time without a success was 1 s even before the fault.
+        // Only one request waited.
         (1_000, 2_001..3_500, (None, 3_500)),
         // As long as waits on a busy machine.
         (10, 2_020..2_220, (None, 2_202)),
@@ -79,11 +79,28 @@ fn a_short_outage_does_not_hide_a_stall() {
     assert_eq!(times(&fault_under(&[load(0, 10, fate)])), (Some(4_502), 4_510));
 }
 
+/// The waiting users send nothing more, and the last successes share their slot.
 #[test]
-fn a_stall_shows_although_the_last_successes_share_its_slot() {
-    let mut user = load(0, 2, held(2_004..5_000));
-    user.retain(|request| !(2_005..5_002).contains(&in_ms(request.due)));
-    assert_eq!(times(&fault_under(&[user])), (Some(4_998), 5_000));
+fn a_stall_of_users_is_proven_only_if_three_wait_together() {
+    for (users, proven) in [(1, None), (2, None), (3, Some(4_996))] {
+        let mut requests = load(0, 1, held(2_004..5_000));
+        requests.retain(|request| !(2_004 + users..5_002).contains(&in_ms(request.due)));
+        assert_eq!(times(&fault_under(&[requests])), (proven, 5_000), "{users}");
+    }
+}
+
+#[test]
+fn a_stall_like_one_before_the_fault_proves_nothing() {
+    for (routine, proven) in [(500..1_400, None), (500..1_200, Some(3_502))] {
+        let fate = |due| {
+            held(if due < 2_000 {
+                routine.clone()
+            } else {
+                2_500..4_000
+            })(due)
+        };
+        assert_eq!(times(&fault_under(&[load(0, 10, fate)])).0, proven, "{routine:?}");
+    }
 }
 
 #[test]

@@ -560,7 +560,7 @@ impl Case<'_> {
             return match held {
                 Some(_) => format!("{lower_bounds} (and the outage had not ended by then)"),
                 None => format!(
-                    "cannot tell: no request shows when the outage ended. At the earliest, {lower_bounds}; at the latest, {shown}"
+                    "cannot tell: no request shows when the service recovered. At the earliest, {lower_bounds}; at the latest, {shown}"
                 ),
             };
         }

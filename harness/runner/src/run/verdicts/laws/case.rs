@@ -75,6 +75,8 @@ pub(super) enum Expects {
     Recovery,
     /// `time_to_recover < 2s`, and `max(latency) < 60s`.
     RecoveryAndLatency,
+    /// The same, with the limit on latency only before the faults.
+    RecoveryAndEarlierLatency,
     /// `p90(latency) < 500ms && success_rate >= 95%`, outside the faults.
     Latency,
     /// `success_rate >= 99%`, during the faults.

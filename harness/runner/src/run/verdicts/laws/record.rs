@@ -50,6 +50,9 @@ impl Case {
             Expects::RecoveryAndLatency => {
                 "[[expect]]\nthat = 'time_to_recover < 2s && max(latency) < 60s'\n"
             }
+            Expects::RecoveryAndEarlierLatency => {
+                "[[expect]]\nthat = 'time_to_recover < 2s'\n[[expect]]\nthat = 'max(latency) < 60s'\nwhen = 'before'\n"
+            }
             Expects::Latency => {
                 "[[expect]]\nthat = 'p90(latency) < 500ms && success_rate >= 95%'\nwhen = 'steady'\nload = 'work'\n"
             }

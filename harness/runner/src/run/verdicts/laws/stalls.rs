@@ -24,7 +24,7 @@ fn draw(seed: u64) -> Case {
         ..Trouble::total(frozen..resumed, Symptom::HeldUntil(resumed))
     };
     let errors = Trouble::total(start..start + pick(random, &[0, 300]), Symptom::Status(503));
-    let arrivals = pick(random, &[Constant, Poisson, Users(1), Users(4)]);
+    let arrivals = pick(random, &[Constant, Poisson, Users(4)]);
     Case {
         seed,
         is_broken,
@@ -53,14 +53,45 @@ fn generated_stalls_get_their_true_verdict_although_no_response_is_slow() {
 }
 
 #[test]
-fn generated_stalls_under_a_sparse_load_neither_pass_nor_accuse() {
+fn generated_stalls_under_a_sparse_load_or_one_user_neither_pass_nor_accuse() {
     for seed in seeds(0..12) {
+        let (rate, arrivals) = [
+            (2, Arrivals::Poisson),
+            (2, Arrivals::Constant),
+            (20, Arrivals::Users(1)),
+        ][seed as usize % 3];
         let case = Case {
-            rate: 2,
+            rate,
+            arrivals,
             nodes: 1,
             ..draw(seed)
         };
         let forbidden = if case.is_broken { Exit::Pass } else { Exit::Fail };
         assert_ne!(case.judge().exit(), forbidden, "{case:?}");
+    }
+}
+
+#[test]
+fn generated_single_slow_responses_that_the_file_allows_never_accuse() {
+    for seed in seeds(0..12) {
+        let mut case = draw(seed);
+        (case.arrivals, case.nodes) = (Arrivals::Users(1), 1);
+        case.troubles.remove(0);
+        assert_ne!(case.judge().exit(), Exit::Fail, "{case:?}");
+    }
+}
+
+#[test]
+fn generated_slowness_of_a_part_is_not_excused_by_a_limit_on_the_time_before_the_fault() {
+    for seed in seeds(0..8) {
+        let mut case = draw(seed);
+        (case.expects, case.arrivals) = (Expects::RecoveryAndEarlierLatency, Arrivals::Constant);
+        case.troubles[1] = Trouble {
+            share: 0.4,
+            node: None,
+            ..case.troubles[1].clone()
+        };
+        let exit = if case.is_broken { Exit::Fail } else { Exit::Pass };
+        assert_eq!(case.judge().exit(), exit, "{case:?}");
     }
 }
