@@ -4,7 +4,7 @@
   tests/benchmarks/versions.py CATALOG BASELINE OTHER...
 
 CATALOG is `workloads/catalog` of the oldest build, whose files all later ones read. The others are `tally` binaries. It prints
-the baseline's medians, and for each other build the median and range of its ratios within a round. A round takes about 80 s
+the baseline's medians, and for each other build the median and range of its ratios within a round. A round takes about 110 s
 per build. CPU time is that of the machine, so it includes the harness and its check of every answer.
 """
 
@@ -19,14 +19,20 @@ import tempfile
 from pathlib import Path
 
 ROUNDS = 6
-LATENCY = ("burst", "dependent", "chaos-leader")
-THROUGHPUT = ("steady", "steady-pbft")
+LATENCY = ("burst", "dependent", "chaos-leader", "steady+alone", "steady-pbft+alone")
+THROUGHPUT = ("steady", "steady-pbft", "steady-pbft+shared")
 
 
-def saturating(text: str) -> str:
-    """The experiment with 64 users in place of its rate, as in `cargo bench workloads`."""
-    text = re.sub(r'pattern = "constant"\nrate = .*', 'pattern = "closed"\nusers = 64', text, count=1)
-    return re.sub(r"(?m)^phases = .*", 'phases = { warmup = "1500ms", measure = "6s", drain = "20s" }', text)
+def experiment(catalog: Path, name: str) -> str:
+    """The catalog's file, changed as in `cargo bench workloads`: to 64 users for throughput, one user, or one shared pool."""
+    file, _, variant = name.partition("+")
+    text = (catalog / f"{file}.toml").read_text()
+    if variant == "shared":
+        text = text.replace("[platform]\n", '[platform]\npools = "shared"\n')
+    if name in THROUGHPUT or variant == "alone":
+        text = re.sub(r'pattern = "constant"\nrate = .*', f"users = {1 if variant == 'alone' else 64}", text, count=1)
+        text = re.sub(r"(?m)^phases = .*", 'phases = { warmup = "1500ms", measure = "6s", drain = "20s" }', text)
+    return text
 
 
 def busy_seconds() -> float:
@@ -37,8 +43,8 @@ def busy_seconds() -> float:
 
 def measure(tally: str, name: str, text: str) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as work:
-        file = Path(work, f"{name}.toml")
-        file.write_text(saturating(text) if name in THROUGHPUT else text)
+        file = Path(work, "experiment.toml")
+        file.write_text(text)
         command = [tally, "run", str(file), "--json", "--progress", "none", "--runs-dir", work]
         before = busy_seconds()
         done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
@@ -63,12 +69,12 @@ def main(catalog: Path, builds: list[str], names: list[str]) -> None:
         first = number % len(builds)
         for name in names:
             for build in builds[first:] + builds[:first]:
-                for label, value in measure(build, name, (catalog / f"{name}.toml").read_text()).items():
+                for label, value in measure(build, name, experiment(catalog, name)).items():
                     figures.setdefault(label, {}).setdefault(build, []).append(value)
     print(f"| figure | {' | '.join(Path(build).name for build in builds)} |\n|---|{'--:|' * len(builds)}")
     for label, values in figures.items():
         baseline = values[builds[0]]
-        cells = [f"{statistics.median(baseline):,.1f}"]
+        cells = [f"{statistics.median(baseline):,.2f}"]
         for build in builds[1:]:
             ratios = [own / base for own, base in zip(values[build], baseline, strict=True)]
             cells.append(f"**{statistics.median(ratios):.2f}** ({min(ratios):.2f} to {max(ratios):.2f})")
