@@ -119,3 +119,21 @@ fn the_demo_scales_up_and_fails_if_requests_wait_for_a_process() {
     let out = slower.expect(1).out;
     assert!(out.contains("`p99(latency) < 1500ms` failed"), "{out}");
 }
+
+#[test]
+fn a_restarted_platform_is_healthy_only_once_its_members_run() {
+    let sandbox = Sandbox::new();
+    let file = sandbox.write(
+        "slow.toml",
+        "version = 1\nname = 'slow'\nphases = { measure = '1s' }\n\
+         [platform]\nprotocol = 'pbft'\npools = 'shared'\nscaler = 'fixed-1'\nstart_delay = '700ms'\n\
+         [[load]]\nname = 'sums'\nrate = '5/s'\nexpr = ['1+2']\n",
+    );
+    // Only some restarts show the stored records before the scheduler corrects them.
+    for _ in 0..3 {
+        sandbox.tally(&["up", &file, "--wait", "100"]).expect(0);
+        let status = sandbox.tally(&["status"]).expect(0).out;
+        sandbox.tally(&["down"]).expect(0);
+        assert!(status.contains("5 of 5 run"), "{status}");
+    }
+}

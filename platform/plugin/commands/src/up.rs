@@ -29,6 +29,9 @@ pub(crate) fn run(args: &Up, output: &Output) -> Result<Exit, CommandError> {
         ));
     }
     let platform = platform_config(args, output)?;
+    if platform.scaling.spares > Some(0) {
+        output.note("`spares` has no effect here: local processes start at once");
+    }
     if tally_local::is_foreign_data(&file.data_dir()) {
         let problem = format!("{} has files that Tally did not write", file.data_dir().display());
         return Err(CommandError::environment(problem).with_help("name another folder in TALLY_STATE_DIR"));

@@ -63,12 +63,17 @@ pub fn wait_until_ready(
             .map(|layer| u64::from(layer.ready))
             .collect();
 
-        if ready_sets.len() == layer_count && ready_sets.iter().all(|sets| *sets >= wanted_sets) {
-            let sets: u64 = ready_sets.iter().sum();
+        let sets: u64 = ready_sets.iter().sum();
+        let members = sets * u64::from(platform.members_per_set());
+        // After a restart, the stored records call a set ready until the scheduler has missed its members.
+        if ready_sets.len() == layer_count
+            && ready_sets.iter().all(|sets| *sets >= wanted_sets)
+            && world.running_members().is_none_or(|running| running >= members)
+        {
             // The 2 further processes are the supervisor and the control plane of a local platform.
             cx.step(&format!(
                 "platform healthy: {sets} set(s), {} process(es), protocol {}",
-                sets * u64::from(platform.members_per_set()) + 2,
+                members + 2,
                 platform.protocol
             ));
             return Ok(());

@@ -65,6 +65,10 @@ pub trait World: Sync {
     fn check_start(&self) -> Result<(), tally_platform_cluster::Error> {
         Ok(())
     }
+    /// How many workers and replicas run; none if it cannot count them.
+    fn running_members(&self) -> Option<u64> {
+        None
+    }
     /// Inputs and decisions of its live autoscalers, if it has any; `trial_start` is in wall-clock nanoseconds.
     fn autoscalers(&self, _trial_start: u64) -> Vec<HpaLine> {
         Vec::new()

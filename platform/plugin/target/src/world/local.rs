@@ -60,6 +60,15 @@ impl World for Local {
             .collect()
     }
 
+    fn running_members(&self) -> Option<u64> {
+        let status = Operator::new(self.0.supervisor).ok()?.status().ok()?;
+        let pods = status.pods.iter();
+        Some(
+            pods.filter(|occupant| occupant.pod.phase == PodPhase::Running)
+                .count() as u64,
+        )
+    }
+
     fn memory(&self) -> Box<dyn FnMut() -> Option<MemoryUsage> + Send> {
         let mut operator = Operator::new(self.0.supervisor).ok();
         Box::new(move || operator.as_mut().and_then(memory_usage))
