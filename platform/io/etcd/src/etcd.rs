@@ -18,11 +18,12 @@ use crate::{Error, EtcdConfig};
 /// Limits one process's concurrent calls. etcd also executes writes whose callers have given up, so without a
 /// limit the retries after a brief slowdown keep it overloaded permanently.
 const MAX_CONCURRENT_CALLS: usize = 128;
+/// A request writes twice, so batching begins at about 50 requests/s. Beginning at twice that rate saves it about 16 ms there,
+/// but costs the whole cluster half as much CPU time again.
 const GROUP_COMMIT_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
     full_batch: 16,
-    // Its record and its answer.
-    waits_per_request: 2,
+    delays_a_client: true,
 };
 
 /// Collects concurrent writes into batches. The result for each write is the revision at which it was applied, if it was.

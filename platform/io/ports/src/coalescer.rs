@@ -17,8 +17,8 @@ use crate::Failure;
 
 /// The time constant of the estimated rate of entries, and for how long an overlap of callers is remembered.
 const TRAFFIC_WINDOW: Duration = Duration::from_millis(500);
-/// A delay that a client notices is worthwhile only if it can be expected to collect the entries of this many requests.
-const MIN_EXPECTED_REQUESTS: f64 = 3.0;
+/// A delay that a client notices is worthwhile only if it can be expected to collect this many entries.
+const MIN_EXPECTED_ENTRIES: f64 = 3.0;
 
 /// When a call waits for more entries.
 #[derive(Clone, Copy, Debug)]
@@ -27,9 +27,8 @@ pub struct Pacing {
     pub interval: Duration,
     /// A call with this many entries waits no longer.
     pub full_batch: usize,
-    /// How many of these calls a client's request waits for, one after another. Unless that is 0, a call is delayed only
-    /// while requests are frequent and callers overlap.
-    pub waits_per_request: u8,
+    /// Whether a client waits for the call. It is then delayed only while entries are frequent and callers overlap.
+    pub delays_a_client: bool,
 }
 
 /// Coalesces calls of one kind. A call takes entries `T`, and returns an `R` for each in the same order, or fails as a whole.
@@ -80,13 +79,12 @@ impl Traffic {
         }
     }
 
-    /// Whether waiting for an interval is likely to collect the entries of more requests.
+    /// Whether waiting for `interval` is likely to collect more entries.
     /// A high rate is not enough: one caller that makes call after call would wait for nobody.
-    fn expects_more_within(&self, now: Instant, pacing: Pacing) -> bool {
-        let min_entries = MIN_EXPECTED_REQUESTS * f64::from(pacing.waits_per_request);
+    fn expects_more_within(&self, now: Instant, interval: Duration) -> bool {
         self.last_overlap
             .is_some_and(|overlap| now - overlap < TRAFFIC_WINDOW)
-            && self.entries_per_second * pacing.interval.as_secs_f64() >= min_entries
+            && self.entries_per_second * interval.as_secs_f64() >= MIN_EXPECTED_ENTRIES
     }
 }
 
@@ -156,10 +154,11 @@ impl<T: Clone + Send + 'static, R: Send + 'static, E: Failure + Clone> Coalescer
 
     /// Until when the next call waits; none if it does not.
     fn next_call_time(&self, state: &State<T, R, E>, now: Instant) -> Option<Instant> {
-        if self.pacing.waits_per_request > 0 && !state.traffic.expects_more_within(now, self.pacing) {
+        let interval = self.pacing.interval;
+        if self.pacing.delays_a_client && !state.traffic.expects_more_within(now, interval) {
             return None;
         }
-        let due = state.last_call? + self.pacing.interval;
+        let due = state.last_call? + interval;
         (due > now).then_some(due)
     }
 }

@@ -18,14 +18,14 @@ use crate::{Error, SqsConfig, connect, setup};
 const SEND_PACING: Pacing = Pacing {
     interval: Duration::from_millis(30),
     full_batch: MAX_ENTRIES,
-    waits_per_request: 1,
+    delays_a_client: true,
 };
 /// Deletes wait up to a tenth of the shortest lease to share a call. If the process dies meanwhile, the messages are
 /// delivered again.
 const DELETE_PACING: Pacing = Pacing {
     interval: Duration::from_millis(100),
     full_batch: MAX_ENTRIES,
-    waits_per_request: 0,
+    delays_a_client: false,
 };
 
 /// The queues of one platform at an SQS service. Clones share connections.

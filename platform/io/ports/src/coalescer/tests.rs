@@ -25,12 +25,12 @@ struct Service {
 }
 
 impl Service {
-    fn new(waits_per_request: u8) -> Self {
+    fn new(is_awaited: bool) -> Self {
         Self {
             coalescer: Coalescer::new(Pacing {
                 interval: INTERVAL,
                 full_batch: 10,
-                waits_per_request,
+                delays_a_client: is_awaited,
             }),
             calls: Arc::default(),
         }
@@ -63,7 +63,7 @@ impl Service {
 
 #[tokio::test(start_paused = true)]
 async fn a_caller_that_is_alone_never_waits() {
-    let service = Service::new(1);
+    let service = Service::new(true);
     for entry in 0..500 {
         assert_eq!(service.send(0, vec![entry]).await, Ok(Duration::ZERO));
     }
@@ -72,29 +72,20 @@ async fn a_caller_that_is_alone_never_waits() {
 #[tokio::test(start_paused = true)]
 async fn rare_callers_do_not_wait_although_they_overlap() {
     let pairs = (0..100).flat_map(|pair| [50 * pair, 50 * pair + 2]);
-    assert_eq!(Service::new(1).longest_delay(pairs).await, Duration::ZERO);
+    assert_eq!(Service::new(true).longest_delay(pairs).await, Duration::ZERO);
 }
 
 #[tokio::test(start_paused = true)]
 async fn frequent_callers_share_calls_and_wait_at_most_the_interval() {
-    let service = Service::new(1);
+    let service = Service::new(true);
     assert!(service.longest_delay((0..8_000).step_by(4)).await <= INTERVAL);
     let calls = *lock(&service.calls);
     assert!(calls < 400, "{calls} calls for 2,000 entries");
 }
 
-/// 143 entries a second are 4.3 in an interval: those of four requests, or of two that each wait twice.
-#[tokio::test(start_paused = true)]
-async fn requests_that_wait_twice_are_delayed_only_at_twice_as_many_entries() {
-    let pairs = || (0..300).flat_map(|pair| [14 * pair, 14 * pair + 2]);
-    assert!(Service::new(1).longest_delay(pairs()).await > INTERVAL / 2);
-    assert_eq!(Service::new(2).longest_delay(pairs()).await, Duration::ZERO);
-    assert!(Service::new(2).longest_delay((0..4_000).step_by(4)).await > INTERVAL / 2);
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_call_that_no_client_awaits_is_delayed_until_it_is_full() {
-    let service = Service::new(0);
+    let service = Service::new(false);
     let sends = [(0, 0..1), (6, 1..3), (9, 3..11), (19, 11..12)];
     let delays = join_all(sends.map(|(at, entries)| service.send(at, entries.collect()))).await;
     assert_eq!(
@@ -105,7 +96,7 @@ async fn a_call_that_no_client_awaits_is_delayed_until_it_is_full() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejected_batch_fails_only_the_offending_caller() {
-    let service = Service::new(0);
+    let service = Service::new(false);
     let sends = [(0, 1), (2, POISON), (3, 2)];
     let outcomes = join_all(sends.map(|(at, entry)| service.send(at, vec![entry]))).await;
     let succeeded: Vec<bool> = outcomes.iter().map(Result::is_ok).collect();
