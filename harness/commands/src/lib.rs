@@ -14,7 +14,7 @@
 //! - A *case* is one variation of the experiment, with its own seed and a fixed schedule of faults.
 //! - A *finding* is a checker's violation, or a service that exits or stays down.
 //! - An *episode* is a group of faults that overlap or touch.
-//! - A *stall* is here a fault that freezes or isolates a node: a pause, a partition or a black hole.
+//! - In a hunt, a *stall* is a fault that freezes or isolates a node: a pause, a partition or a black hole.
 //! - A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under
 //!   load. To *strike* a site is to trigger a crash or a disk error on that call.
 //! - The *sweep* is the systematic part of the search, which aims faults at sites. An attempt *hits* if its fault
